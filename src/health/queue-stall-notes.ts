@@ -19,10 +19,13 @@ export function findStallNotes(
   )
   if (!waiting.some((one) => (one.activity?.oldestReadyAgeMs ?? 0) >= stallMs)) return []
   const count = waiting.reduce((sum, one) => sum + countReady(one), 0)
+  const jobs = waiting.some(({ delayed }) => delayed === null)
+    ? 'ready jobs'
+    : `${humanCount(count)} ready ${count === 1 ? 'job' : 'jobs'}`
   const list = millraceCommand('queue jobs', nameOrPlaceholder(groupId), '--state running')
   return [
     {
-      message: `Queue ${groupId} has ${humanCount(count)} ready ${count === 1 ? 'job' : 'jobs'}, but none has ended for ${humanCount(Math.floor(activity.idleMs / 60_000))} minutes`,
+      message: `Queue ${groupId} has ${jobs}, but none has ended for ${humanCount(Math.floor(activity.idleMs / 60_000))} minutes`,
       advice:
         inFlight === 0
           ? 'Its workers take no jobs. Check their logs'

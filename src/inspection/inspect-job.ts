@@ -185,7 +185,10 @@ function findObstacles(queue: QueueDescription, job: Job, line: readonly Job[], 
   obstacles.push(`a free worker: ${facts.join(', and ')}`)
   const rankOf = (topic: string): number => settings.priorities?.indexOf(priorityOf(queue, topic) ?? '') ?? 0
   const urgentCount = partitions
-    .filter(({ topic }) => rankOf(topic) < rankOf(job.topic) && !isUnread(queue, topic))
+    .filter(
+      ({ topic, delayed }) =>
+        delayed !== null && rankOf(topic) < rankOf(job.topic) && !isUnread(queue, topic),
+    )
     .reduce((sum, one) => sum + (one.depth ?? 0) - (one.delayed ?? 0) - (one.inFlight ?? 0), 0)
   if (urgentCount > 0) obstacles.push(`${countJobs(urgentCount)} of a higher priority`)
   if (settings.orderByKey === true && job.key !== null && !isLineKnown)

@@ -9,6 +9,7 @@ import { NOT_BEFORE_HEADER, parseNotBefore } from './not-before.ts'
 import { reject, type BatchRejection } from './produce-rejection.ts'
 import { VarintCursor } from './varint-cursor.ts'
 import { DEDUPLICATION_ID_HEADER, ID_BYTES_MAX, idText, type BatchIds } from './record-ids.ts'
+import { REDRIVE_MARK_HEADER } from './redrive-mark.ts'
 
 /** The header that holds the offset at which the record must be appended, on a topic with `conditional.append.enable`. */
 export const EXPECTED_OFFSET_HEADER = 'millrace-expected-offset'
@@ -92,6 +93,7 @@ const OFFSET_CONDITIONS: ReadonlySet<string> = new Set([
   DEDUPLICATION_ID_HEADER,
   JOB_NAME_HEADER,
   JOB_REPLACES_HEADER,
+  REDRIVE_MARK_HEADER,
 ])
 const DIGIT_0 = 0x30
 /** The number of decimal digits in 2^53 - 1. */
@@ -103,8 +105,8 @@ export function isConditionHeader(name: string): boolean {
 
 /**
  * Whether a header is a condition that applies only to the record's original append: its expected offset, its key being unchanged, its
- * deduplication ID or its job name. The condition would fail for a later write, so every path that appends a copy of a record
- * omits the header.
+ * deduplication ID, its job name or the mark of a redrive. It would be wrong for a later write, so every path that appends a copy of
+ * a record omits the header.
  */
 export function isOffsetCondition(name: string): boolean {
   return OFFSET_CONDITIONS.has(name)

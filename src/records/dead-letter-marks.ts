@@ -11,6 +11,7 @@ import { isOffsetCondition } from './append-conditions.ts'
 import { BatchBuilder } from './batch-builder.ts'
 import { BATCH_HEADER_BYTES } from './batch-header.ts'
 import type { RecordView } from './record-reader.ts'
+import { REDRIVE_MARK_HEADER } from './redrive-mark.ts'
 
 export const DEAD_LETTER_HEADER_PREFIX = '__dlq.errors.'
 /**
@@ -42,11 +43,15 @@ export function checksumOf({
 }: Pick<RecordView, 'timestamp' | 'key' | 'value' | 'headers'>): string {
   const builder = new BatchBuilder()
   const time = { key: String(timestamp), value: null }
+  // Keep the mark of a redrive, because 0.8.0 includes it in the checksum.
+  const kept = headers.filter(
+    (header) => header.key === REDRIVE_MARK_HEADER || !isOffsetCondition(header.key),
+  )
   builder.append({
     timestamp: 0,
     key,
     value,
-    headers: [time, ...headers.filter((header) => !isOffsetCondition(header.key))],
+    headers: [time, ...kept],
   })
   const batch = builder.seal()
   return (crc32c(batch, BATCH_HEADER_BYTES, batch.length) >>> 0).toString(16)

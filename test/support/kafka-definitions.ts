@@ -171,6 +171,11 @@ const OWN_FIELDS: Readonly<Record<string, string>> = {
     'The limit that holds back newer records',
   'DescribeShareGroupOffsetsResponse.groups.topics.partitions.activity':
     'Attempts, and the age of the oldest ready record',
+  'DescribeShareGroupOffsetsRequest.groups.omitsActivity': 'Saves the search for the oldest ready record',
+  'DescribeShareGroupOffsetsRequest.groups.deadLetters': 'The pending offsets of the dead-letter topic',
+  'DescribeShareGroupOffsetsResponse.groups.deadLetterCount': "The queue's own dead letters among them",
+  'DescribeShareGroupOffsetsResponse.groups.topics.partitions.exactDelayedCount':
+    'Delayed records, including those that no fetch has reached',
   'DescribeShareGroupOffsetsRequest.groups.includeDelivery': 'Asks for the delivery state',
   'DescribeShareGroupOffsetsResponse.groups.topics.partitions.delivery': 'The delivery state, for a copy',
   'DescribeShareGroupOffsetsResponse.groups.topics.partitions.droppedCount':

@@ -4,6 +4,7 @@
  * Invariants:
  * - The stored progress moves past a dead letter only after all in-sync replicas have acknowledged its copy.
  * - A call whose progress cannot be stored fails before it handles a dead letter.
+ * - One call at a time redrives or discards a queue's dead letters (docs/development/jobs-design.md J16).
  * - A call stops at the end offsets that it found first, so it ends even if redriven records fail again at once.
  */
 import { maxOf } from '../../base/arrays.ts'
@@ -27,7 +28,6 @@ import { ADMIN_OPTIONS, describePartitions, describeSettings } from './admin-que
 import type { AdminRequests } from './admin-requests.ts'
 import type { AdminOptions } from './admin-types.ts'
 import {
-  commitProgress,
   pendingRanges,
   reserveProgress,
   uncheckedProgressOf,
@@ -35,9 +35,15 @@ import {
   type Progress,
 } from './dead-letter-ranges.ts'
 import { RedriveSender, type RedrivenRecord } from './redrive-sender.ts'
+import { redriveMark } from '../../records/redrive-mark.ts'
+import { describeFeatures } from './admin-features.ts'
+import { RedriveLock } from './redrive-lock.ts'
 
 const COPY_CONFIG = 'errors.deadletterqueue.copy.record.enable'
 const LISTED_BY_DEFAULT = 100
+/** A broker that supports this level of `millrace.version` honours the mark of a redrive, also before the level is finalized. */
+const MARK_LEVEL = 10
+const VERSION_TIMEOUT_MS = 2000
 const OPTIONS = { ...ADMIN_OPTIONS, limit: true, only: true, upTo: true } as const
 
 type Place = Pick<QueueOffset, 'partition' | 'offset'>
@@ -46,7 +52,6 @@ type Place = Pick<QueueOffset, 'partition' | 'offset'>
 type Letter = DeadLetter & { readonly checksum: string | null }
 
 interface Page {
-  readonly range: PendingRange
   readonly letters: readonly Letter[]
   /**
    * Returns the redrive progress to store once this page's dead letters are handled. The progress also covers other queues'
@@ -146,15 +151,22 @@ export async function redriveDeadLetters(
       value,
       headers: [...headers, ...mark]
         .filter((header) => !isOffsetCondition(header.key))
+        .concat(topic === undefined ? [redriveMark(groupId, origin.topic, { key, value })] : [])
         .map((header) => [header.key, header.value] as const),
     }
   }
 
+  const checked = new Set<string>()
   const sender = new RedriveSender(cluster, requests.timeoutMs(options), token)
   try {
-    return await consume(requests, groupId, options, async (letters) => {
+    return await consume(requests, groupId, options, async (letters, lock) => {
       const records: RedrivenRecord[] = []
       for (const letter of letters) records.push(await recordOf(letter))
+      for (const name of new Set(topic === undefined ? records.map((record) => record.topic) : [])) {
+        if (!checked.has(name)) await checkSharedTopic(requests, groupId, name, options)
+        checked.add(name)
+      }
+      await lock.check()
       await sender.send(records, signal)
     })
   } finally {
@@ -162,30 +174,74 @@ export async function redriveDeadLetters(
   }
 }
 
+/** Refuses to redrive to a topic with other queues while a broker of 0.8.0 may lead it, because that ignores the copy's mark. */
+async function checkSharedTopic(
+  requests: AdminRequests,
+  groupId: string,
+  topic: string,
+  { timeoutMs, signal }: AdminOptions,
+): Promise<void> {
+  // A redrive needs neither the right to read the topic's configs nor all brokers, so ignore what cannot be found out.
+  const ignore = (error: unknown): never[] => {
+    if (error instanceof ClientError && error.code !== 'CLIENT_ABORTED') return []
+    throw error
+  }
+  const [described] = await describeConfigs(requests, [{ type: 'topic', name: topic }], {
+    timeoutMs,
+    signal,
+  }).catch(ignore)
+  const queues = described?.configs.find(({ name }) => name === 'retention.share.groups')?.value ?? ''
+  const other = queues
+    .split(',')
+    .map((name) => name.trim())
+    .find((name) => name !== '' && name !== groupId)
+  if (other === undefined) return
+  const features = await Promise.all(
+    Array.from(requests.cluster.nodes.keys(), (brokerId) =>
+      describeFeatures(requests, { brokerId, signal, timeoutMs: VERSION_TIMEOUT_MS }).catch(ignore),
+    ),
+  )
+  if (!features.flat().some(({ name, maxLevel }) => name === 'millrace.version' && maxLevel < MARK_LEVEL))
+    return
+  const message = `Cannot redrive to topic '${topic}': on brokers of 0.8.0, queue '${other}' would run the jobs again. Upgrade the brokers first, or choose a destination topic`
+  throw new ClientError('UNSUPPORTED_VERSION', message, { topic })
+}
+
 async function consume(
   requests: AdminRequests,
   groupId: string,
   options: DeadLetterOptions,
-  handle: (letters: readonly Letter[]) => Promise<void>,
+  handle: (letters: readonly Letter[], lock: RedriveLock) => Promise<void>,
 ): Promise<number> {
-  const scope = await scopeOf(requests, groupId, options)
-  const lengthsMax = new Map<number, number>()
-  for (const range of scope.ranges) {
-    const offsets = scope.chosen?.get(range.partition)
-    if (offsets !== undefined)
-      lengthsMax.set(range.partition, await reserveProgress(requests, groupId, range, offsets, options))
+  // Check the arguments first, and take no lock if there is nothing to do.
+  if ((await scopeOf(requests, groupId, options)).ranges.length === 0) return 0
+  const lock = new RedriveLock(requests, groupId, options)
+  try {
+    await lock.acquire()
+    // Read the progress again, because the previous holder of the lock may have moved it.
+    const scope = await scopeOf(requests, groupId, options)
+    const lengthsMax = new Map<number, number>()
+    for (const range of scope.ranges) {
+      const offsets = scope.chosen?.get(range.partition)
+      if (offsets !== undefined)
+        lengthsMax.set(
+          range.partition,
+          await reserveProgress(range, offsets, (padded) => lock.commit(padded)),
+        )
+    }
+    let count = 0
+    for await (const { letters, progress } of pages(requests, groupId, scope, options)) {
+      const next = progress()
+      if (letters.length > 0) await handle(letters, lock)
+      // Skip this intermediate commit if its metadata, which lists the handled offsets, is too long to store. Later dead letters
+      // can merge runs of handled offsets, so a partition's final progress can be shorter.
+      if (next.metadata.length <= (lengthsMax.get(next.partition) ?? Infinity)) await lock.commit(next)
+      count += letters.length
+    }
+    return count
+  } finally {
+    await lock.release()
   }
-  let count = 0
-  for await (const { range, letters, progress } of pages(requests, groupId, scope, options)) {
-    const next = progress()
-    if (letters.length > 0) await handle(letters)
-    // Skip this intermediate commit if its metadata, which lists the handled offsets, is too long to store. Later dead letters
-    // can merge runs of handled offsets, so a partition's final progress can be shorter.
-    if (next.metadata.length <= (lengthsMax.get(next.partition) ?? Infinity))
-      await commitProgress(requests, groupId, range, next, options)
-    count += letters.length
-  }
-  return count
 }
 
 async function scopeOf(requests: AdminRequests, groupId: string, options: DeadLetterOptions): Promise<Scope> {
@@ -250,7 +306,6 @@ async function* pages(
       for (const letter of letters) if (wanted?.delete(letter.offset) === true) handled.add(letter.offset)
       if (wanted === null || letters.length > 0)
         yield {
-          range,
           letters,
           progress: () => uncheckedProgressOf(range, wanted === null ? offset : range.startOffset, handled),
         }

@@ -84,11 +84,13 @@ function fetchBody(
   return isSeveral ? { groups: [{ groupId, topics }], requireStable } : { groupId, topics }
 }
 
+/** @param member - The member that commits. Default: none, which needs an empty group. */
 export async function alterGroupOffsets(
   requests: AdminRequests,
   groupId: string,
   offsets: readonly OffsetToCommit[],
   options: AdminOptions,
+  member = { memberId: '', generationId: NO_GENERATION },
 ): Promise<void> {
   const attempted = `Cannot set offsets of group '${groupId}'`
   checkPartitions(attempted, offsets)
@@ -99,8 +101,8 @@ export async function alterGroupOffsets(
   for (const some of pieces(groupId, offsets)) {
     const body = {
       groupId,
-      generationIdOrMemberEpoch: NO_GENERATION,
-      memberId: '',
+      generationIdOrMemberEpoch: member.generationId,
+      memberId: member.memberId,
       groupInstanceId: null,
       topics: Array.from(byTopic(some), ([name, places]) => ({
         name,
@@ -122,7 +124,7 @@ export async function alterGroupOffsets(
       for (const { partitionIndex, errorCode } of partitions) {
         if (errorCode === 0) continue
         // The coordinator rejects a commit from a non-member only if the group has members.
-        if (errorByCode(errorCode).name === 'UNKNOWN_MEMBER_ID')
+        if (errorByCode(errorCode).name === 'UNKNOWN_MEMBER_ID' && member.memberId === '')
           throw await nonEmptyError(requests, coordinator, attempted, options)
         const item = `${name}-${partitionIndex}`
         failures.push({

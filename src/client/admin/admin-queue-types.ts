@@ -12,7 +12,7 @@ export interface QueueCounts {
   readonly depth: number | null
   /** Locked by workers. */
   readonly inFlight: number | null
-  /** Waiting for a retry backoff or a not-before time. */
+  /** Waiting for a retry backoff or a not-before time. Null while a leader is unavailable or still reading the backlog. */
   readonly delayed: number | null
   /** Waiting to be copied to the dead-letter topic. */
   readonly deadLetterPending: number | null
@@ -36,6 +36,8 @@ export interface JobCounts {
 export interface QueuePartition extends TopicPartition, QueueCounts, JobCounts {
   /** Absent for Kafka. */
   readonly activity?: QueueActivity
+  /** Set if a broker of 0.8.0 has counted `delayed`, from only the start of the backlog. @internal */
+  readonly mayLackDelayed?: true
   /** When a job was last dropped or found expired, in ms since the Unix epoch. */
   readonly lastLossMs?: number
   /**
@@ -51,7 +53,7 @@ export interface QueuePartition extends TopicPartition, QueueCounts, JobCounts {
   readonly deadLetterError: string | null
 }
 
-/** A queue. Its counts are sums over the partitions that report them. */
+/** A queue. Its counts are sums over the partitions that report them, but `delayed` and a `depth` of 0 need all partitions. */
 export interface QueueDescription extends QueueCounts, JobCounts {
   readonly groupId: string
   /** Absent for Kafka. */
@@ -66,8 +68,8 @@ export interface QueueDescription extends QueueCounts, JobCounts {
   /** The settings that the broker supports. Empty without the DescribeConfigs permission on the group. */
   readonly settings: Partial<QueueSettings>
   /**
-   * The number of offsets in the dead-letter topic that were neither redriven nor discarded. If queues share the topic, it
-   * includes the dead letters of the other queues. Null without a readable dead-letter topic.
+   * The queue's own dead letters that were neither redriven nor discarded. Null without a dead-letter topic that the user may
+   * describe, and while its leaders are unavailable or still reading it.
    */
   readonly deadLetters: number | null
 }

@@ -1,8 +1,8 @@
 /** Administration of queues, which are share groups (KIP-932): counts, settings and start offsets. Control plane. */
 import { humanCount } from '../../base/human-count.ts'
 import { namesOf, priorityOfTopic, queueTopics, type TopicSettings } from '../../queue-model/queue-topics.ts'
-import { REACHED_LIMITS } from '../../protocol/messages/share-state.ts'
-import type { ResponseOf } from '../../protocol/apis.ts'
+import { NO_COUNT, REACHED_LIMITS } from '../../protocol/messages/share-state.ts'
+import type { RequestInputOf, ResponseOf } from '../../protocol/apis.ts'
 import { errorByCode } from '../../protocol/errors.ts'
 import { unpackMarks, type QueueDelivery } from '../../protocol/messages/queue-delivery.ts'
 import { checkList, checkOptions, checkPartitions, checkTopics, INT64_MAX } from '../check-options.ts'
@@ -39,6 +39,8 @@ import type { AdminRequests } from './admin-requests.ts'
 import type { AdminOptions, ValidatingOptions, ListingOptions } from './admin-types.ts'
 import { pendingRanges } from './dead-letter-ranges.ts'
 import { totalActivity } from './queue-activity.ts'
+import { listOffsetRanges } from './admin-records.ts'
+import { OffsetRuns } from '../../queue-model/offset-runs.ts'
 
 type QueuePosition = QueueOffset & { readonly delivery?: QueueDelivery }
 
@@ -74,10 +76,12 @@ export async function describeQueues(
   return queues.filter((queue) => queue !== null)
 }
 
-async function describeQueue(
+/** @param waitsForCounts - Whether to wait for leaders that are unavailable or still reading, and to leave out the activity. */
+export async function describeQueue(
   requests: AdminRequests,
   coordinator: GroupCoordinator,
   options: AdminOptions,
+  waitsForCounts = false,
 ): Promise<QueueDescription> {
   const {
     groupId,
@@ -85,33 +89,64 @@ async function describeQueue(
     members,
     coordinator: nodeId,
   } = await describeShareGroup(requests, coordinator, options)
-  const [partitions, settings] = await Promise.all([
-    describePartitions(requests, coordinator, options),
+  const [described, settings] = await Promise.all([
+    describePartitions(requests, coordinator, options, waitsForCounts),
     describeSettings(requests, groupId, options).catch((error: unknown): Partial<QueueSettings> => {
       if (error instanceof ClientError && error.code === 'GROUP_AUTHORIZATION_FAILED') return {}
       throw error
     }),
   ])
+  const partitions = await withUnstartedDepths(requests, described, settings, options)
   const sum = (name: keyof QueueCounts | keyof JobCounts): number | null => {
     const known = partitions.flatMap((partition) => partition[name] ?? [])
     return known.length === 0 ? null : known.reduce((a, b) => a + b)
   }
+  const isKnown = (name: keyof QueueCounts): boolean => partitions.every((one) => one[name] !== null)
   return {
     groupId,
     state,
     coordinator: nodeId,
-    depth: sum('depth'),
+    // A sum over some partitions must not pass for an empty queue.
+    depth: isKnown('depth') || sum('depth') !== 0 ? sum('depth') : null,
     inFlight: sum('inFlight'),
-    delayed: sum('delayed'),
+    delayed: isKnown('delayed') ? sum('delayed') : null,
     deadLetterPending: sum('deadLetterPending'),
     deadLettered: sum('deadLettered'),
     ...jobCounts(sum),
     ...totalActivity(partitions),
-    deadLetters: await countDeadLetters(requests, groupId, settings.deadLetterTopic ?? '', options),
+    deadLetters: await countDeadLetters(
+      requests,
+      coordinator,
+      settings.deadLetterTopic ?? '',
+      options,
+      waitsForCounts,
+    ),
     settings,
     partitions,
     members,
   }
+}
+
+/**
+ * Adds the depth of the partitions in which the queue has no position, where it is certain. Millrace stores a position at the first
+ * fetch, and Kafka only at the first acknowledgement.
+ */
+async function withUnstartedDepths(
+  requests: AdminRequests,
+  partitions: QueuePartition[],
+  { from, delays }: Partial<QueueSettings>,
+  options: AdminOptions,
+): Promise<QueuePartition[]> {
+  const unstarted = partitions.filter(({ startOffset }) => startOffset === null)
+  const ranges =
+    unstarted.length === 0 ? [] : await listOffsetRanges(requests, unstarted, options).catch(nullIfFailed)
+  return partitions.map((one) => {
+    const { startOffset = null, endOffset = null } = ranges?.[unstarted.indexOf(one)] ?? {}
+    if (startOffset === null || endOffset === null) return one
+    if (startOffset === endOffset || (from === 'end' && one.inFlight !== null)) return { ...one, depth: 0 }
+    const delayed = delays === false ? one.delayed : null
+    return { ...one, depth: from === 'beginning' ? endOffset - startOffset : null, delayed }
+  })
 }
 
 export async function describeSettings(
@@ -123,28 +158,49 @@ export async function describeSettings(
   return settingsOf(described!.configs)
 }
 
-export function describePartitions(
+export async function describePartitions(
   requests: AdminRequests,
   coordinator: GroupCoordinator,
   options: AdminOptions,
+  waitsForCounts = false,
 ): Promise<QueuePartition[]> {
+  const isCounted = ({ startOffset, lag, acquiredCount, exactDelayedCount }: WirePartition): boolean =>
+    exactDelayedCount !== NO_COUNT.unknown && (lag >= 0 || startOffset < 0 || acquiredCount < 0)
+  const { topics } = await describeOffsets(
+    requests,
+    coordinator,
+    { topics: null, omitsActivity: waitsForCounts },
+    options,
+    (group) => !waitsForCounts || group.topics.every(({ partitions }) => partitions.every(isCounted)),
+  )
+  return topics
+    .flatMap(({ topicName, partitions }) => partitions.map((one) => partitionOf(topicName, one)))
+    .sort(byPlace)
+}
+
+type WireGroup = ResponseOf<'DescribeShareGroupOffsets'>['groups'][number]
+type WirePartition = WireGroup['topics'][number]['partitions'][number]
+
+/** Repeats the request until its result `isComplete`. */
+function describeOffsets(
+  requests: AdminRequests,
+  coordinator: GroupCoordinator,
+  query: Omit<RequestInputOf<'DescribeShareGroupOffsets'>['groups'][number], 'groupId'>,
+  options: AdminOptions,
+  isComplete: (group: WireGroup) => boolean,
+): Promise<WireGroup> {
   const { groupId } = coordinator
   const attempted = `Cannot list the offsets of share group '${groupId}'`
   return repeated(requests, coordinator, attempted, options, async (timeoutMs) => {
-    const body = { groups: [{ groupId, topics: null }] }
+    const body = { groups: [{ groupId, ...query }] }
     const sent = { timeoutMs, signal: options.signal }
     const response = await coordinator.request('DescribeShareGroupOffsets', () => body, sent)
     const group = only(response.groups, attempted)
     if (coordinator.handleTransientError(group.errorCode)) return null
     if (group.errorCode !== 0) throw brokerError(attempted, group.errorCode, group.errorMessage)
-    return group.topics
-      .flatMap(({ topicName, partitions }) => partitions.map((one) => partitionOf(topicName, one)))
-      .sort(byPlace)
+    return isComplete(group) ? group : null
   })
 }
-
-type WirePartition =
-  ResponseOf<'DescribeShareGroupOffsets'>['groups'][number]['topics'][number]['partitions'][number]
 
 function partitionOf(topic: string, wire: WirePartition): QueuePartition {
   const known = (count: number): number | null => (wire.errorCode === 0 ? countOrNull(count) : null)
@@ -154,7 +210,11 @@ function partitionOf(topic: string, wire: WirePartition): QueuePartition {
     startOffset: known(wire.startOffset),
     depth: known(wire.lag),
     inFlight: known(wire.acquiredCount),
-    delayed: known(wire.delayedCount),
+    delayed: known(
+      wire.exactDelayedCount === NO_COUNT.unsupported ? wire.delayedCount : wire.exactDelayedCount,
+    ),
+    ...(wire.exactDelayedCount === NO_COUNT.unsupported &&
+      wire.delayedCount >= 0 && { mayLackDelayed: true as const }),
     deadLetterPending: known(wire.deadLetterPendingCount),
     deadLettered: known(wire.deadLetteredCount),
     deadLetterError: wire.deadLetterError,
@@ -176,24 +236,46 @@ function jobCounts(countOf: (name: keyof JobCounts) => number | null): JobCounts
   )
 }
 
+/** Has the brokers count, because other queues may share the topic, and reading it would need a further right. */
 async function countDeadLetters(
   requests: AdminRequests,
-  groupId: string,
+  coordinator: GroupCoordinator,
   topic: string,
   options: AdminOptions,
+  waits: boolean,
 ): Promise<number | null> {
-  if (topic === '') return null
-  try {
-    const ranges = await pendingRanges(requests, groupId, topic, options)
-    return ranges.reduce(
-      (sum, { startOffset, endOffset, handled }) => sum + endOffset - startOffset - handled.size,
-      0,
-    )
-  } catch (error) {
-    // A missing, forbidden or unavailable dead-letter topic must not hide the rest of the description.
-    if (error instanceof ClientError && error.code !== 'CLIENT_ABORTED') return null
-    throw error
-  }
+  const ranges =
+    topic === ''
+      ? null
+      : await pendingRanges(requests, coordinator.groupId, topic, options).catch(nullIfFailed)
+  if (ranges === null || ranges.length === 0) return ranges && 0
+  let offsetCount = 0
+  const deadLetters = ranges.map((range) => {
+    const offsets = new OffsetRuns()
+    offsets.set(range, true)
+    for (const offset of range.handled) offsets.set({ startOffset: offset, endOffset: offset + 1 }, false)
+    offsetCount += offsets.count
+    return { partition: range.partition, offsets: offsets.pack() }
+  })
+  const isComplete = ({ deadLetterCount }: WireGroup): boolean =>
+    !waits || deadLetterCount !== NO_COUNT.unknown
+  const group = await describeOffsets(
+    requests,
+    coordinator,
+    { topics: [], deadLetters },
+    options,
+    isComplete,
+  ).catch(nullIfFailed)
+  return (
+    group &&
+    (group.deadLetterCount === NO_COUNT.unsupported ? offsetCount : countOrNull(group.deadLetterCount))
+  )
+}
+
+/** A missing, forbidden or unavailable topic must not hide the rest of a description. */
+function nullIfFailed(error: unknown): null {
+  if (error instanceof ClientError && error.code !== 'CLIENT_ABORTED') return null
+  throw error
 }
 
 export async function configureQueue(

@@ -9,7 +9,7 @@
 import { REDRIVE_GROUP_SUFFIX } from '../../records/dead-letter-marks.ts'
 import { ClientError } from '../client-error.ts'
 import type { TopicPartition } from '../cluster/topic-info.ts'
-import { alterGroupOffsets, listGroupOffsets } from './admin-group-offsets.ts'
+import { listGroupOffsets } from './admin-group-offsets.ts'
 import { listOffsetRanges } from './admin-records.ts'
 import type { AdminRequests } from './admin-requests.ts'
 import { describeTopics } from './admin-topics.ts'
@@ -20,8 +20,6 @@ export interface PendingRange extends TopicPartition {
   readonly endOffset: number
   /** Offsets in the range that are handled already. */
   readonly handled: ReadonlySet<number>
-  /** The commit from which the range was derived, which may be stale. */
-  readonly stored: Pick<Progress, 'offset' | 'metadata'>
 }
 
 export type Progress = TopicPartition & { readonly offset: number; readonly metadata: string }
@@ -60,15 +58,12 @@ export async function pendingRanges(
       throw new ClientError('LEADER_NOT_AVAILABLE', message, { retriable: true, topic, partition })
     }
     const offset = progress.get(partition)?.offset ?? 0
-    const stored = { offset, metadata: progress.get(partition)?.metadata ?? '' }
-    const listed = decodeHandled(offset, stored.metadata)
+    const listed = decodeHandled(offset, progress.get(partition)?.metadata ?? '')
     // Ignore progress beyond the end of the log. It refers to records that the log has lost, and the current records may be unhandled.
     const isStale = offset > endOffset || (listed.at(-1) ?? -1) >= endOffset
     const nextOffset = offset > endOffset ? startOffset : Math.max(startOffset, offset)
     const handled = new Set(isStale ? [] : listed.filter((each) => each >= nextOffset))
-    return nextOffset < endOffset
-      ? [{ topic, partition, startOffset: nextOffset, endOffset, handled, stored }]
-      : []
+    return nextOffset < endOffset ? [{ topic, partition, startOffset: nextOffset, endOffset, handled }] : []
   })
 }
 
@@ -96,52 +91,21 @@ export function progressOf(
  * @throws {ClientError} `OFFSET_METADATA_TOO_LARGE`.
  */
 export async function reserveProgress(
-  requests: AdminRequests,
-  groupId: string,
   range: PendingRange,
   chosen: readonly number[],
-  options: AdminOptions,
+  commit: (progress: Progress) => Promise<void>,
 ): Promise<number> {
   const { startOffset, handled } = range
   const { length } = progressOf(range, startOffset, new Set([...handled, ...chosen])).metadata
   if (length <= USUAL_LENGTH_MAX) return USUAL_LENGTH_MAX
   const present = progressOf(range, startOffset, handled)
   const padded = { ...present, metadata: present.metadata.padEnd(length) }
-  await alterGroupOffsets(requests, redriveGroupOf(groupId), [padded], options).catch((error: unknown) => {
+  await commit(padded).catch((error: unknown) => {
     throw error instanceof ClientError && error.code === 'OFFSET_METADATA_TOO_LARGE'
       ? tooScattered(range)
       : error
   })
   return length
-}
-
-/**
- * Commits progress, merged with what other calls have committed since the range was read. Commits are unconditional, so a concurrent
- * commit between this function's read and write is still overwritten, and its dead letters reappear.
- */
-export async function commitProgress(
-  requests: AdminRequests,
-  groupId: string,
-  { topic, partition, stored }: PendingRange,
-  own: Progress,
-  options: AdminOptions,
-): Promise<void> {
-  const group = redriveGroupOf(groupId)
-  const partitions = [{ topic, partition }]
-  const [committed] = await listGroupOffsets(requests, [group], { ...options, partitions })
-  const [offset, metadata] = [committed!.offsets[0]?.offset ?? 0, committed!.offsets[0]?.metadata ?? '']
-  if (offset !== stored.offset || metadata !== stored.metadata) {
-    const handled = new Set([...decodeHandled(offset, metadata), ...decodeHandled(own.offset, own.metadata)])
-    try {
-      const merged = progressOf(own, Math.max(offset, own.offset), handled)
-      await alterGroupOffsets(requests, group, [merged], options)
-      return
-    } catch (error) {
-      // If the merged progress is too large, commit only this call's own progress, which is known to fit.
-      if (!(error instanceof ClientError && error.code === 'OFFSET_METADATA_TOO_LARGE')) throw error
-    }
-  }
-  await alterGroupOffsets(requests, group, [own], options)
 }
 
 /** Like `progressOf`, but without the size limits. */

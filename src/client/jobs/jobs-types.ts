@@ -125,13 +125,11 @@ export interface ListedJob<V = unknown>
 /** The jobs of all priorities by state, from `Jobs.counts`. */
 export interface JobsCounts {
   readonly waiting: number
-  /**
-   * Before their due time, or waiting for a retry. If the backlog has over 100,000 jobs or takes over 2 s to read, those
-   * that no worker has reached may count as waiting.
-   */
+  /** Before their due time, or waiting for a retry. */
   readonly delayed: number
+  /** Kafka does not report these, so they count as waiting there. */
   readonly running: number
-  /** Neither redriven nor discarded, including those of queues that share the topic. Null if that topic cannot be read. */
+  /** The queue's own that were neither redriven nor discarded. Null if they cannot be counted. */
   readonly deadLetters: number | null
 }
 

@@ -4,6 +4,7 @@ import { DEFAULT_PRIORITY } from '../../queue-model/queue-topics.ts'
 import { within } from '../../base/wait.ts'
 import { isConditionHeader } from '../../records/append-conditions.ts'
 import { JOB_NAME_HEADER, JOB_REDRIVES_HEADER, JOB_REPLACES_HEADER } from '../../records/job-names.ts'
+import { REDRIVE_MARK_HEADER } from '../../records/redrive-mark.ts'
 import type {
   DeadLetterOptions,
   ListJobsOptions,
@@ -233,9 +234,9 @@ export class Jobs<V = unknown, R = unknown> {
   }
 
   /**
-   * Counts the jobs of all priorities.
+   * Counts the jobs of all priorities. It waits for a leader that is still reading a long backlog.
    *
-   * @throws {ClientError} As `describeQueues`, and if a partition is unavailable or the user may not describe a priority's topic.
+   * @throws {ClientError} As `describeQueues`, and if a count stays unknown or the user may not describe a priority's topic.
    */
   counts(options: AdminOptions = {}): Promise<JobsCounts> {
     return this.#withQueue('count the jobs of', options, CALL_OPTIONS, async (own) =>
@@ -673,7 +674,10 @@ function ownHeaders(
 ): ReturnType<typeof headerPairs> | undefined {
   if (headers === undefined) return undefined
   return headerPairs(headers, topic).filter(([key, value]) => {
-    if ([JOB_NAME_HEADER, JOB_REPLACES_HEADER, JOB_REDRIVES_HEADER].includes(key) || isAttemptHeader(key))
+    if (
+      [JOB_NAME_HEADER, JOB_REPLACES_HEADER, JOB_REDRIVES_HEADER, REDRIVE_MARK_HEADER].includes(key) ||
+      isAttemptHeader(key)
+    )
       return false
     return !(
       isConditionHeader(key) &&

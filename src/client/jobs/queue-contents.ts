@@ -1,6 +1,5 @@
 /** Counts and lists the jobs of a handle's queue, and reads their values from the log. Control plane. */
 import { groupBy } from '../../base/group-by.ts'
-import { onAbort } from '../../base/on-abort.ts'
 import { DEFAULT_PRIORITY, namesOf, priorityTopic, queueTopics } from '../../queue-model/queue-topics.ts'
 import { within } from '../../base/wait.ts'
 import { jobNameOf } from '../../records/job-names.ts'
@@ -9,8 +8,7 @@ import { read } from '../admin/admin-dead-letters.ts'
 import { listJobs } from '../admin/admin-jobs.ts'
 import { checkPermissions } from '../admin/admin-permissions.ts'
 import type { ListJobsOptions, QueueDescription, QueueOffset } from '../admin/admin-queue-types.ts'
-import { describeQueues } from '../admin/admin-queues.ts'
-import { listOffsets } from '../admin/admin-records.ts'
+import { describeQueue } from '../admin/admin-queues.ts'
 import type { AdminRequests } from '../admin/admin-requests.ts'
 import type { AdminOptions } from '../admin/admin-types.ts'
 import { ClientError, toError } from '../client-error.ts'
@@ -20,37 +18,41 @@ import { text, type Deserializer } from '../serde.ts'
 import type { Lookup } from './job-lookups.ts'
 import type { JobsCounts, JobStatus, JobValue, ListedJob } from './jobs-types.ts'
 import { isUnfinished } from './queue-layout.ts'
+import { GroupCoordinator } from '../cluster/group-coordinator.ts'
 
-/** The limits of the search for delayed jobs, which makes the leaders read the backlog. */
-const SCAN = { jobsMax: 100_000, timeMsMax: 2000, pageLength: 1000 }
+const PAGE_LENGTH = 1000
 
 export async function countJobs(
   requests: AdminRequests,
   groupId: string,
   options: AdminOptions,
 ): Promise<JobsCounts> {
-  let [queue] = await describeQueues(requests, [groupId], options)
-  await checkPriorities(requests, queue!, options)
-  const unknown = queue!.partitions.filter(({ depth }) => depth === null)
-  if (unknown.length > 0) {
-    // Wait for the leaders of these partitions, and fail without them, instead of reporting too few jobs.
-    await listOffsets(
-      requests,
-      unknown.map(({ topic, partition }) => ({ topic, partition, at: 'latest' })),
-      options,
-    )
-    ;[queue] = await describeQueues(requests, [groupId], options)
+  const attempted = `Cannot count the jobs of queue '${groupId}'`
+  await requests.cluster.connect(options.signal)
+  const coordinator = new GroupCoordinator(requests.cluster, groupId)
+  const queue = await describeQueue(requests, coordinator, options, true).catch((cause: unknown) => {
+    if (!(cause instanceof ClientError) || cause.code !== 'CLIENT_TIMED_OUT') throw cause
+    const message = `${attempted}: a broker is unavailable, or still reading the backlog. Try again, or raise timeoutMs`
+    throw new ClientError('CLIENT_TIMED_OUT', message, { retriable: true, cause })
+  })
+  await checkPriorities(requests, queue, options)
+  const { partitions, depth, inFlight, deadLetterPending, deadLetters, settings } = queue
+  const unknown = partitions.find(
+    (one) => one.depth === null || (one.delayed === null && one.inFlight !== null),
+  )
+  if (unknown !== undefined) {
+    const { topic, partition } = unknown
+    const message = `${attempted}: it has no position in ${topic}-${partition} yet. Count again once a worker has finished a job there`
+    throw new ClientError('OFFSET_NOT_AVAILABLE', message, { retriable: true, topic, partition })
   }
-  const { depth, inFlight, delayed, deadLetterPending, deadLetters, settings } = queue!
   const [running, failedCount] = [inFlight ?? 0, deadLetterPending ?? 0]
   const idleCount = Math.max(0, (depth ?? 0) - running - failedCount)
-  const mayLackDelayed =
-    delayed !== null && delayed < idleCount && idleCount <= SCAN.jobsMax && settings.delays !== false
-  const listedCount = mayLackDelayed ? await countDelayed(requests, groupId, options) : 0
-  const delayedCount = Math.min(idleCount, Math.max(delayed ?? 0, listedCount))
+  let delayed = Math.min(idleCount, queue.delayed ?? 0)
+  if (delayed < idleCount && settings.delays !== false && partitions.some((one) => one.mayLackDelayed))
+    delayed = Math.min(idleCount, Math.max(delayed, await listDelayed(requests, groupId, options)))
   return {
-    waiting: idleCount - delayedCount,
-    delayed: delayedCount,
+    waiting: idleCount - delayed,
+    delayed,
     running,
     deadLetters:
       settings.deadLetterTopic === '' ? 0 : deadLetters === null ? null : deadLetters + failedCount,
@@ -79,37 +81,17 @@ async function checkPriorities(
     )
 }
 
-/**
- * Counts the delayed jobs by listing them, because a queue's description examines only the start of an unread backlog.
- *
- * @returns Those found within `SCAN.timeMsMax`.
- */
-async function countDelayed(
-  requests: AdminRequests,
-  groupId: string,
-  options: AdminOptions,
-): Promise<number> {
-  const stop = new AbortController()
-  const cancels = [
-    requests.cluster.ports.clock.after(SCAN.timeMsMax, () => stop.abort()),
-    onAbort(options.signal, () => stop.abort()),
-  ]
-  const query = { ...options, signal: stop.signal, states: ['delayed'], limit: SCAN.pageLength } as const
-  let count = 0
-  try {
-    for (let after: QueueOffset | undefined; ;) {
-      const page = await listJobs(requests, groupId, { ...query, after })
-      count += page.length
-      if (page.length < SCAN.pageLength) return count
-      after = page.at(-1)
-    }
-  } catch (error) {
-    // Counting needs no right to list jobs.
-    const isDenied = error instanceof ClientError && error.code.endsWith('_AUTHORIZATION_FAILED')
-    if (options.signal?.aborted === true || !(stop.signal.aborted || isDenied)) throw error
-    return count
-  } finally {
-    for (const cancel of cancels) cancel()
+/** Counts the delayed jobs on brokers of 0.8.0. Counting needs no right to list jobs, so this is 0 without it. */
+async function listDelayed(requests: AdminRequests, groupId: string, options: AdminOptions): Promise<number> {
+  const query = { ...options, states: ['delayed'], limit: PAGE_LENGTH } as const
+  for (let count = 0, after: QueueOffset | undefined; ;) {
+    const page = await listJobs(requests, groupId, { ...query, after }).catch((error: unknown) => {
+      if (error instanceof ClientError && error.code.endsWith('_AUTHORIZATION_FAILED')) return []
+      throw error
+    })
+    count += page.length
+    if (page.length < PAGE_LENGTH) return count
+    after = page.at(-1)
   }
 }
 

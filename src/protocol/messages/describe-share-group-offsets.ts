@@ -6,6 +6,7 @@
 import {
   array,
   bool,
+  bytes,
   int16,
   int32,
   int64,
@@ -18,6 +19,7 @@ import {
 } from '../schema/fields.ts'
 import { OWN_TAG_FIRST } from '../schema/check.ts'
 import { deliveryShape } from './queue-delivery.ts'
+import { NO_COUNT } from './share-state.ts'
 
 export const DescribeShareGroupOffsetsRequest = message(
   'DescribeShareGroupOffsetsRequest',
@@ -30,6 +32,13 @@ export const DescribeShareGroupOffsetsRequest = message(
         includeDelivery: bool({ tag: OWN_TAG_FIRST, ignorable: true }), // Millrace extension: also return the delivery state
         acceptsPackedMarks: bool({ tag: OWN_TAG_FIRST + 1, ignorable: true }), // Millrace extension: the client can read cancelled offsets in packed form
         acceptsPackedRetries: bool({ tag: OWN_TAG_FIRST + 2, ignorable: true }), // Millrace extension: likewise for retries
+        omitsActivity: bool({ tag: OWN_TAG_FIRST + 3, ignorable: true }), // Millrace extension
+        // Millrace extension: offsets of the queue's dead-letter topic, as packed `OffsetRuns`, among which to count its dead letters.
+        deadLetters: array(struct({ partition: int32(), offsets: bytes() }), {
+          tag: OWN_TAG_FIRST + 4,
+          ignorable: true,
+          fallback: [],
+        }),
       }),
     ),
   },
@@ -94,12 +103,20 @@ export const DescribeShareGroupOffsetsResponse = message(
                   },
                   { tag: OWN_TAG_FIRST + 14, ignorable: true },
                 ),
+                // Millrace extension: like `delayedCount`, which may lack records that no fetch has reached, but exact or a `NO_COUNT`.
+                exactDelayedCount: int64({
+                  tag: OWN_TAG_FIRST + 15,
+                  ignorable: true,
+                  fallback: NO_COUNT.unsupported,
+                }),
               }),
             ),
           }),
         ),
         errorCode: int16(),
         errorMessage: string({ nullable: '0+', fallback: null }),
+        // Millrace extension: the result for the request's `deadLetters`, or a `NO_COUNT`.
+        deadLetterCount: int64({ tag: OWN_TAG_FIRST, ignorable: true, fallback: NO_COUNT.unsupported }),
       }),
     ),
   },

@@ -160,11 +160,34 @@ export const TakePermitsResponse = message(
   },
 )
 
-/** FindDelayed (API key 1076): a coordinator asks a leader which records of a backlog are not due. Needs `millrace.version` 9. */
+/** Values of a count that is missing. `unknown`: a leader is unavailable or still reading. `unsupported`: a broker runs 0.8.0. */
+export const NO_COUNT = { unknown: -1, unsupported: -2 } as const
+
+/**
+ * FindDelayed (API key 1076): a coordinator asks a leader how many records of some partitions are not due, or are a queue's dead
+ * letters. Needs `millrace.version` 9. A broker of 0.8.0 knows only the untagged fields, which cover the start of one backlog.
+ */
 export const FindDelayedRequest = message(
   'FindDelayedRequest',
   { versions: '0', flexible: '0+' },
-  { groupId: string(), topicName: string(), partition: int32(), fromOffset: int64(), bytesMax: int32() },
+  {
+    groupId: string(),
+    topicName: string(),
+    partition: int32(),
+    fromOffset: int64(),
+    bytesMax: int32(),
+    queries: array(
+      struct({
+        groupId: string(),
+        topicId: uuid(),
+        partition: int32(),
+        countsDeadLetters: bool(),
+        offsets: bytes(), // packed `OffsetRuns`
+        endOffset: int64(), // later offsets are left out; -1: the high watermark
+      }),
+      { tag: OWN_TAG_FIRST, ignorable: true, fallback: [] },
+    ),
+  },
 )
 
 export const FindDelayedResponse = message(
@@ -172,6 +195,15 @@ export const FindDelayedResponse = message(
   { versions: '0', flexible: '0+' },
   {
     offsets: bytes(), // packed `OffsetRuns`; empty if the log cannot be read
+    // One for each query.
+    results: array(
+      struct({
+        count: int64(), // or `NO_COUNT.unknown`
+        endOffset: int64(), // that of the query, with -1 resolved if possible
+        isReading: bool(), // asking again soon may give the count
+      }),
+      { tag: OWN_TAG_FIRST, ignorable: true, fallback: [] },
+    ),
   },
 )
 

@@ -6,6 +6,7 @@ import type { GroupServices } from '../groups/parts.ts'
 import type { OutcomeIndex } from './leader/outcome-index.ts'
 import type { ShareCoordination } from './leader/share-coordination.ts'
 import type { QueueCoordinator } from './coordinator/queue-coordinator.ts'
+import type { BacklogCounts } from './backlog/backlog-counts.ts'
 
 /** The estimated memory of a loaded share partition, excluding its record ranges. */
 const SHARE_PARTITION_BYTES = 4096
@@ -13,6 +14,7 @@ const SHARE_PARTITION_BYTES = 4096
 export interface QueueParts {
   readonly shares: ShareCoordination
   readonly queueCoordinator: QueueCoordinator
+  readonly backlogs: BacklogCounts
   readonly outcomes: OutcomeIndex
   /** Share sessions are keyed by `shareSessionKey`, and share partitions by group ID. */
   readonly queueKinds: Readonly<Record<'shareSession' | 'sharePartitions', ChargedStateKind<string>>>

@@ -26,6 +26,10 @@ import { FIND_TRUNCATION } from './coordinator/leader-links.ts'
 import { QueueCoordinator } from './coordinator/queue-coordinator.ts'
 import { findReadyAges } from './coordinator/ready-ages.ts'
 import { WRITE_DEAD_LETTERS } from './leader/share-links.ts'
+import { within } from '../../base/wait.ts'
+import { NO_COUNT } from '../../protocol/messages/share-state.ts'
+import { BacklogCounts } from './backlog/backlog-counts.ts'
+import { countDelays, needsLog, planDelays } from './coordinator/log-counts.ts'
 
 export const queueService: ServiceDefinition<
   QueueParts & Pick<ServicePorts, 'findFixedTopics' | 'jobNames'>,
@@ -51,6 +55,7 @@ export const queueService: ServiceDefinition<
     const { groups } = node
     const shares = new ShareCoordination(env, node, env.monitor?.heapLimitBytes)
     const queueCoordinator = new QueueCoordinator(env.clock, node, (groupId) => shares.configOf(groupId))
+    const backlogs = new BacklogCounts({ clock: env.clock, logger: env.logger, onDefect: node.onDefect })
     const outcomes = new OutcomeIndex(env.clock, env.random)
     const queueKinds = queueStateKinds(node.config, shares)
     node.retention.holds.add(new QueueHolds(env.clock, node))
@@ -58,11 +63,20 @@ export const queueService: ServiceDefinition<
     const places = (): SharePosition[] =>
       [...groups.reportedPositions()].filter((position) => 'state' in position)
     let ages = new Map<StoredState, number>()
+    let delayedCounts = new Map<StoredState, number>()
     let sampledMs = -Infinity
+    const coordinating = { clock: env.clock, image: node.image, queueCoordinator }
+    const countDelayed = (state: StoredState, endOffset: number): number | null => {
+      const sampled = delayedCounts.get(state) ?? NO_COUNT.unknown
+      if (sampled >= 0) return sampled
+      const plan = planDelays(coordinating, state)
+      return needsLog(plan, endOffset) ? null : plan.knownCount
+    }
     return {
       parts: {
         shares,
         queueCoordinator,
+        backlogs,
         outcomes,
         queueKinds,
         jobNames: new NamedAppends(env.clock, node.partitions, shares),
@@ -72,15 +86,22 @@ export const queueService: ServiceDefinition<
       stateKinds: Object.values(queueKinds),
       async sample() {
         const states = places().map(({ state }) => state)
-        ages = await findReadyAges({ clock: env.clock, image: node.image, queueCoordinator }, states)
+        const plans = states.map((state) => planDelays(coordinating, state))
+        const [found, counts] = await Promise.all([
+          findReadyAges(coordinating, states),
+          within(env.clock, SAMPLE_TIMEOUT_MS, countDelays(coordinating, plans)),
+        ])
+        ages = found
+        delayedCounts = new Map(counts?.map((count, index) => [states[index]!, count]))
         sampledMs = env.clock.monotonicMs()
       },
       metrics(findEnd) {
         const reported = places()
-        // Omit the ages of an earlier scrape.
-        if (env.clock.monotonicMs() - sampledMs > 2 * SAMPLE_TIMEOUT_MS) ages.clear()
+        // Omit the values of an earlier scrape.
+        if (env.clock.monotonicMs() - sampledMs > 2 * SAMPLE_TIMEOUT_MS)
+          for (const sampled of [ages, delayedCounts]) sampled.clear()
         return [
-          ...shareFamilies(reported, findEnd, env.clock.wallTimeMs()),
+          ...shareFamilies(reported, findEnd, countDelayed),
           ...activityFamilies(reported, queueCoordinator, ages),
         ]
       },
@@ -88,6 +109,7 @@ export const queueService: ServiceDefinition<
       close() {
         shares.close()
         queueCoordinator.close()
+        backlogs.close()
         outcomes.close()
       },
     }

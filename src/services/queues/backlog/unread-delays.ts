@@ -1,29 +1,56 @@
-/**
- * Counts the delayed records that no fetch has reached, as in a paused or busy queue. The stored state does not know them, so the
- * coordinator has the partition's leader read them from the log. The delivery state does not change. Control plane.
- */
+/** Handles FindDelayed, with which a coordinator asks about records that only the log knows. Control plane. */
 import type { PeerCall } from '../../../broker/calls/peer-call.ts'
 import { storageErrorOf } from '../../../broker/storage-error.ts'
 import { OffsetRuns } from '../../../queue-model/offset-runs.ts'
-import type { RequestOf } from '../../../protocol/apis.ts'
+import type { RequestOf, ResponseOf } from '../../../protocol/apis.ts'
 import { CodecSet } from '../../../records/compression/codec-set.ts'
 import { RecordError } from '../../../records/record-error.ts'
 import { spanOf } from '../../../queue-model/record-ranges.ts'
 import { batchesOf, hasRecordsToDeliver, loadCodecs } from '../partition/acquisition.ts'
 import { IndexedBatch } from '../partition/indexed-batch.ts'
 import type { BacklogServices } from './backlog-services.ts'
+import { NO_COUNT } from '../../../protocol/messages/share-state.ts'
 
-/** What one description reads of a backlog, in decompressed bytes. A partition is read at least to the end of a batch. */
-export const READ_BYTES_MAX = { partition: 2 ** 20, topic: 16 * 2 ** 20 }
+type Query = RequestOf<'FindDelayed'>['queries'][number]
+type Result = ResponseOf<'FindDelayed'>['results'][number]
 
+/** What a coordinator of 0.8.0 may have read of a backlog, in decompressed bytes. */
+const READ_BYTES_MAX = 2 ** 20
+
+/** Queries are answered without I/O, so they do not hold back the writes of delivery state on this connection. */
 export const FIND_DELAYED: PeerCall<'FindDelayed', BacklogServices> = {
   api: 'FindDelayed',
   connection: 'share-state',
   timeoutMs: 2000,
   timesOutLocally: true,
-  handle: async (services, request) => ({ offsets: (await findDelayed(services, request)).pack() }),
+  handle: async (services, request) => ({
+    results: request.queries.map((query) => count(services, query)),
+    offsets: (await findDelayed(services, request)).pack(),
+  }),
 }
 
+function count({ backlogs, image, partitions, shares }: BacklogServices, query: Query): Result {
+  const { groupId, countsDeadLetters } = query
+  const partition = partitions.lookup(image().topicsById.get(query.topicId)?.name ?? '', query.partition)
+  if (typeof partition === 'string' || partition.isEndUncertain || query.endOffset > partition.highWatermark)
+    return { count: NO_COUNT.unknown, endOffset: query.endOffset, isReading: false }
+  const { startOffset } = partition
+  const endOffset = query.endOffset < 0 ? partition.visibleEndOffset : query.endOffset
+  const offsets = OffsetRuns.unpack(query.offsets)
+  // Beyond the last stable offset, it is not known yet which records are aborted.
+  const stableOffset =
+    !countsDeadLetters && shares.configOf(groupId).isolationLevel === 'read_committed'
+      ? Math.max(startOffset, Math.min(endOffset, partition.lastStableOffset))
+      : startOffset
+  const stable = offsets.within({ startOffset, endOffset: stableOffset })
+  const rest = offsets.within({ startOffset: stableOffset, endOffset })
+  const stableCount = backlogs.count(groupId, partition, 'delayed committed', stable)
+  const restCount = backlogs.count(groupId, partition, countsDeadLetters ? 'dead letters' : 'delayed', rest)
+  const isReading = stableCount === null || restCount === null
+  return { count: isReading ? NO_COUNT.unknown : stableCount + restCount, endOffset, isReading }
+}
+
+/** Reads the start of a backlog for a coordinator of 0.8.0. Later coordinators name no topic here. */
 async function findDelayed(
   { clock, logger, partitions, shares }: BacklogServices,
   { groupId, topicName, partition: index, fromOffset, bytesMax }: RequestOf<'FindDelayed'>,
@@ -35,7 +62,7 @@ async function findDelayed(
   // Read nothing from the bucket, because writes of the delivery state wait behind this call.
   if (startOffset < partition.log.logStartOffset) return delayed
   const codecs = new CodecSet({ canWrite: false })
-  let leftBytes = Math.min(bytesMax, READ_BYTES_MAX.partition)
+  let leftBytes = Math.min(bytesMax, READ_BYTES_MAX)
   try {
     const slice = await (shares.configOf(groupId).isolationLevel === 'read_committed'
       ? partition.readStable(startOffset, leftBytes, true)

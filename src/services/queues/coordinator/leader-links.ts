@@ -32,10 +32,14 @@ export class LeaderLinks {
     this.#image = image
   }
 
-  /** @returns The offsets as packed `OffsetRuns`, or null if the leader does not respond. */
-  async findDelayed(leaderId: number, request: RequestOf<'FindDelayed'>): Promise<Uint8Array | null> {
+  /** @returns Null if the leader does not respond, and no results if it runs 0.8.0. */
+  async countRecords(
+    leaderId: number | null,
+    queries: RequestOf<'FindDelayed'>['queries'],
+  ): Promise<ResponseOf<'FindDelayed'>['results'] | null> {
+    const request = { groupId: '', topicName: '', partition: 0, fromOffset: 0, bytesMax: 0, queries }
     const outcome = await this.#calls.toNode(leaderId, FIND_DELAYED, request)
-    return typeof outcome === 'string' ? null : outcome.offsets
+    return typeof outcome === 'string' ? null : outcome.results
   }
 
   /** @returns No results if the leader does not respond. */

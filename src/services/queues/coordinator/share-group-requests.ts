@@ -1,7 +1,8 @@
 /** The requests that a share group's coordinator handles: heartbeats, descriptions and the offset admin APIs (KIP-932). */
 import { findReadyAges } from './ready-ages.ts'
 import type { QueueActivity } from './queue-activity.ts'
-import { countUnreadDelays } from './delay-counts.ts'
+import { countDeadLetters, countDelays, needsLog, planDelays } from './log-counts.ts'
+import { NO_COUNT } from '../../../protocol/messages/share-state.ts'
 import { LATEST } from '../../../broker/calls/leader-offsets.ts'
 import type { GroupShard } from '../../groups/state/group-shard.ts'
 import { CoordinatorFailure } from '../../../coordinator/shard-context.ts'
@@ -18,6 +19,8 @@ import { namedOnce } from '../../../broker/handlers/named-once.ts'
 import type { CoordinatorServices } from './queue-coordinator.ts'
 
 type GroupOffsets = ResponseInputOf<'DescribeShareGroupOffsets'>['groups'][number]
+
+const INT32_MAX = 2 ** 31 - 1
 
 export interface FailureFields {
   readonly errorCode: number
@@ -106,7 +109,11 @@ export async function handleDescribeShareGroupOffsets(
       async (shard) => {
         const states = await shard.shareStates.describe(query)
         const topics = await Promise.all(states.map((topic) => describeTopic(services, topic, query)))
-        if (isReadable(topics, query)) return { groupId: query.groupId, topics, errorCode: errorCode('NONE') }
+        const counted = query.deadLetters.length > 0 && {
+          deadLetterCount: await countDeadLetters(services, query),
+        }
+        if (isReadable(topics, query))
+          return { groupId: query.groupId, topics, ...counted, errorCode: errorCode('NONE') }
         return shareGroupFailures.describeOffsets(query.groupId, {
           errorCode: errorCode('UNSUPPORTED_VERSION'),
           errorMessage:
@@ -166,7 +173,7 @@ async function withShard<Result>(
 async function describeTopic(
   services: CoordinatorServices,
   { topicName, topicId, states: stored }: TopicStates,
-  { includeDelivery }: RequestOf<'DescribeShareGroupOffsets'>['groups'][number],
+  { includeDelivery, omitsActivity }: RequestOf<'DescribeShareGroupOffsets'>['groups'][number],
 ): Promise<GroupOffsets['topics'][number]> {
   const { queueCoordinator } = services
   const checked = await Promise.all(stored.map((state) => queueCoordinator.links.withoutLostOffsets(state)))
@@ -178,6 +185,7 @@ async function describeTopic(
     // The partition's lag is its end offset minus this count.
     finishedCount: state.head.nextOffset - state.unfinishedCount,
     nextOffset: state.head.nextOffset,
+    delays: includeDelivery ? null : planDelays(services, state),
     partition: {
       partitionIndex: state.key.partition,
       startOffset: state.startOffset,
@@ -195,26 +203,30 @@ async function describeTopic(
     },
   }))
   const endOffsets = await queueCoordinator.links.logOffsets(topicName, responding, LATEST)
-  const behind = states.filter(
-    ({ key }, index) =>
-      (endOffsets.get(key.partition) ?? 0) > described[index]!.nextOffset &&
-      described[index]!.nextOffset !== NO_OFFSET,
+  const plans = described.flatMap(({ delays }) =>
+    delays !== null && (endOffsets.has(delays.key.partition) || !needsLog(delays, Infinity)) ? delays : [],
   )
-  const hasActivity = !includeDelivery
-  const [unreadCounts, ages] = await Promise.all([
-    countUnreadDelays(services, topicName, includeDelivery ? [] : behind),
+  const hasActivity = !includeDelivery && !omitsActivity
+  const [counts, ages] = await Promise.all([
+    countDelays(services, plans, ({ key }) => endOffsets.get(key.partition)),
     findReadyAges(services, hasActivity ? stored.filter(({ key }) => endOffsets.has(key.partition)) : []),
   ])
+  const delayedCounts = new Map(plans.map((plan, index) => [plan, counts[index]!]))
   const nowMs = services.clock.wallTimeMs()
-  const partitions = described.map(({ partition, nextOffset, finishedCount }, index) => {
+  const partitions = described.map(({ partition, nextOffset, finishedCount, delays }, index) => {
     const state = stored[index]!
     const endOffset = endOffsets.get(partition.partitionIndex)
+    const count = delays && (delayedCounts.get(delays) ?? NO_COUNT.unknown)
     return {
       ...partition,
       ...(hasActivity && {
         activity: describeActivity(queueCoordinator.activityOf(state), ages.get(state), nowMs),
       }),
-      delayedCount: partition.delayedCount + (unreadCounts.get(partition.partitionIndex) ?? 0),
+      // Clients of 0.8.0 read only `delayedCount`, and take it for a lower bound.
+      ...(count !== null && {
+        exactDelayedCount: count,
+        delayedCount: count < 0 ? partition.delayedCount : Math.min(count, INT32_MAX),
+      }),
       lag: endOffset === undefined ? NO_OFFSET : Math.max(0, Math.max(endOffset, nextOffset) - finishedCount),
     }
   })

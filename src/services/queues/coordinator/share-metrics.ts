@@ -18,7 +18,7 @@ const HISTOGRAMS_MAX = 1000
 export function shareFamilies(
   places: readonly SharePosition[],
   findPartition: (topic: string, index: number) => { readonly highWatermark: number } | null,
-  nowMs: number,
+  countDelayed: (state: StoredState, endOffset: number) => number | null,
 ): MetricFamily[] {
   const labeled = places.map((place) => ({
     place,
@@ -55,8 +55,9 @@ export function shareFamilies(
     ),
     family(
       'millrace_share_delayed_records',
-      'Records in retry backoff or before their not-before time, once a fetch has reached them.',
-      ({ state }) => state.countDelayed(nowMs),
+      'Records in retry backoff or before their not-before time. Absent while the leader is reading the backlog.',
+      ({ topic, partition, state }) =>
+        countDelayed(state, findPartition(topic, partition)?.highWatermark ?? Infinity),
     ),
     family(
       'millrace_share_retried_records',

@@ -448,6 +448,17 @@ export class DeliveryWindow {
     else this.admit(offset + 1, dueMs)
   }
 
+  /** Finishes a new record that is not meant for this queue, and starts tracking all records before it. */
+  passOver(record: DelayedRecord): void {
+    const { offset } = record
+    if (offset < this.#nextOffset) return
+    this.admit(offset)
+    // End a delay span that would take the record for one of its own when it reads the log again.
+    const span = findSpan(this.spans.all, offset)
+    if (span !== null && isWaitingIn(span, record)) this.spans.endAt(offset)
+    this.skip(spanOf(offset))
+  }
+
   /** Finishes the records that the log has deleted. */
   skipBelow(logStartOffset: number): void {
     if (logStartOffset <= this.startOffset) return

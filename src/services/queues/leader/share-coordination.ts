@@ -28,6 +28,7 @@ import { ShareSessions } from './share-sessions.ts'
 import { DUE_TIMES_BYTES_MAX } from '../delivery/due-times.ts'
 import { CACHED_BATCH_BYTES_MAX, type BatchCache } from '../partition/batch-cache.ts'
 import { JobWatches } from '../partition/job-watches.ts'
+import { ForeignRedrives } from '../partition/foreign-redrives.ts'
 
 /**
  * The most leader epochs sent to the coordinator on load. A log truncation is detected if a worker returns within this many
@@ -231,6 +232,11 @@ export class ShareCoordination {
       batchBytesMax: (topic) => this.#parts.partitions.configuredFor(topic).maxMessageBytes,
       honorsNames: () =>
         this.#parts.partitions.topicConfig(partition.topic).retentionShareGroups.includes(groupId),
+      redrives: new ForeignRedrives(
+        groupId,
+        partition.topic,
+        () => this.#parts.partitions.topicConfig(partition.topic).retentionShareGroups,
+      ),
       onClosed: () => {
         if (this.#loaded.get(groupId)?.get(partition) === opened) this.#set(groupId, partition, null)
       },

@@ -35,6 +35,7 @@ import { RecordError } from '../../../records/record-error.ts'
 import type { Attempts } from './attempts.ts'
 import type { BatchCache } from './batch-cache.ts'
 import type { IndexedBatch } from './indexed-batch.ts'
+import type { ForeignRedrives } from './foreign-redrives.ts'
 
 /** Whether records of a batch may be locked now; see `JobNames.allowsLocks`. */
 export type AllowsLocks = (hasNames: () => boolean) => boolean
@@ -70,6 +71,7 @@ export class Acquisition {
   readonly #cache: BatchCache
   readonly #allowsLocks: AllowsLocks
   readonly #attempts: Attempts
+  readonly #redrives: ForeignRedrives
   #recordCount = 0
   #lastAttemptCount = 0
   #bytes = 0
@@ -85,7 +87,9 @@ export class Acquisition {
     cache: BatchCache,
     allowsLocks: AllowsLocks,
     attempts: Attempts,
+    redrives: ForeignRedrives,
   ) {
+    this.#redrives = redrives
     this.#attempts = attempts
     this.#allowsLocks = allowsLocks
     this.#cache = cache
@@ -131,7 +135,7 @@ export class Acquisition {
       if (!isDeliverable) continue
       let indexed: IndexedBatch | undefined
       const index = (): IndexedBatch => (indexed ??= this.#cache.index(batch))
-      admitBatch(window, this.#config, span, index, nowMs)
+      admitBatch(window, this.#config, span, index, nowMs, this.#redrives, batch)
       this.#awaitsNames = !this.#allowsLocks(() => hasNames(batch, this.#config, index))
       if (this.#awaitsNames) return
       const locked = this.#lock(
@@ -155,7 +159,7 @@ export class Acquisition {
     let leftBytes = this.#request.bytesMax - this.#bytes - BATCH_HEADER_BYTES
     if (batch.sizeAt(batch.indexOf(readOffset)) > leftBytes || batch.storedBytes > this.#request.bytesMax)
       return false
-    if (batch.isWhole) admitBatch(this.#window, this.#config, batch, () => batch, nowMs)
+    if (batch.isWhole) admitBatch(this.#window, this.#config, batch, () => batch, nowMs, this.#redrives)
     this.#awaitsNames = !this.#allowsLocks(() => batch.hasNames)
     if (this.#awaitsNames) return true
     const span = { startOffset: readOffset, endOffset: Math.min(batch.endOffset, this.#endOffset()) }
@@ -269,6 +273,7 @@ export class Acquisition {
 /**
  * Adds a batch's new records to the delivery window (the records tracked for delivery), as far as it has capacity.
  * @param nowMs - Wall clock.
+ * @param stored - The batch as it is in the log, unless it is decoded already.
  */
 export function admitBatch(
   window: DeliveryWindow,
@@ -276,6 +281,8 @@ export function admitBatch(
   span: OffsetSpan,
   indexed: () => IndexedBatch,
   nowMs: number,
+  redrives: ForeignRedrives,
+  stored?: Uint8Array,
 ): void {
   if (span.startOffset > window.nextOffset) return
   const { order } = window
@@ -286,13 +293,21 @@ export function admitBatch(
     // The queue ignores not-before times, so end the delay spans (offset ranges of delayed records) here. Otherwise a span would
     // also cover new records that have a not-before header, and they would be delivered twice.
     if (!honorsNotBefore) window.spans.endAt(window.nextOffset)
-    if (honorsNotBefore || order !== null) {
+    if (
+      honorsNotBefore ||
+      order !== null ||
+      (stored ? redrives.mayBeIn(stored, indexed) : indexed().hasRedrives)
+    ) {
       const batch = indexed()
       for (let index = batch.indexOf(window.nextOffset); index < batch.count; index++) {
         if (isFull()) return
         const record = { offset: batch.offsetAt(index), dueMs: batch.dueAt(index) }
         if (record.offset >= endOffset) break
         if (order !== null) window.skip({ startOffset: window.nextOffset, endOffset: record.offset })
+        if (redrives.includes(batch, index)) {
+          window.passOver(record)
+          continue
+        }
         if (honorsNotBefore && record.dueMs > 0) window.offer(record, nowMs)
         if (order === null) continue
         window.admit(record.offset + 1)

@@ -16,6 +16,7 @@ import { jobNameOf } from '../../../records/job-names.ts'
 import { notBeforeOf } from '../../../records/not-before.ts'
 import { readRecords, RecordCursor, type RecordView } from '../../../records/record-reader.ts'
 import type { OffsetSpan } from '../../../queue-model/record-ranges.ts'
+import { REDRIVE_MARK_HEADER } from '../../../records/redrive-mark.ts'
 
 /** The estimated memory besides the record bytes: once per batch for its objects, and per record for the index. */
 const OBJECT_BYTES = 1024
@@ -35,12 +36,15 @@ export class IndexedBatch implements OffsetSpan {
   readonly count: number
   /** Whether any record of the stored batch has a job name. */
   readonly hasNames: boolean
+  /** Whether any record of the stored batch has the mark of a redrive. */
+  readonly hasRedrives: boolean
   /** The header of the stored batch. */
   readonly #header: BatchHeader
   readonly #contents: Contents
   #encodedHeader: Uint8Array | null = null
 
-  private constructor(header: BatchHeader, contents: Contents, hasNames: boolean) {
+  private constructor(header: BatchHeader, contents: Contents, hasNames: boolean, hasRedrives: boolean) {
+    this.hasRedrives = hasRedrives
     this.hasNames = hasNames
     this.startOffset = header.baseOffset
     this.endOffset = header.baseOffset + header.lastOffsetDelta + 1
@@ -60,15 +64,16 @@ export class IndexedBatch implements OffsetSpan {
     const header = readBatchHeader(batch)
     const contents = allocate(cursor.remaining, cursor.unreadBytes)
     cursor.copyUnread(contents.records)
-    let hasNames = false
+    let [hasNames, hasRedrives] = [false, false]
     for (let index = 0; cursor.next(); index++) {
       const { headers } = cursor
       hasNames ||= jobNameOf(headers) !== null
+      hasRedrives ||= headers.some(({ key }) => key === REDRIVE_MARK_HEADER)
       contents.offsetDeltas[index] = cursor.offset - header.baseOffset
       contents.positions[index + 1] = contents.records.length - cursor.unreadBytes
       contents.dueTimes[index] = notBeforeOf(headers) ?? 0
     }
-    return new IndexedBatch(header, contents, hasNames && !isTransactional(header.attributes))
+    return new IndexedBatch(header, contents, hasNames && !isTransactional(header.attributes), hasRedrives)
   }
 
   /** Whether this object still holds every record of the stored batch. */
@@ -158,7 +163,7 @@ export class IndexedBatch implements OffsetSpan {
       kept.offsetDeltas[to] = offsetDeltas[from]!
       kept.dueTimes[to] = dueTimes[from]!
     })
-    return new IndexedBatch(this.#header, kept, this.hasNames)
+    return new IndexedBatch(this.#header, kept, this.hasNames, this.hasRedrives)
   }
 
   #emptyBatch(recordCount: number, size: number): Uint8Array {

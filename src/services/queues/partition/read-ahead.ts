@@ -6,6 +6,7 @@ import type { ShareConfig } from '../../../metadata/config-share.ts'
 import type { DeliveryWindow } from '../delivery/delivery-window.ts'
 import { admitBatch } from './acquisition.ts'
 import type { ReadBatches } from './delay-reader.ts'
+import type { ForeignRedrives } from './foreign-redrives.ts'
 
 /** The most log reads in one call. */
 const READS_MAX = 64
@@ -14,6 +15,7 @@ export interface ReadAheadSource {
   readonly window: DeliveryWindow
   readonly config: () => ShareConfig
   readonly read: ReadBatches
+  readonly redrives: ForeignRedrives
 }
 
 /**
@@ -24,7 +26,7 @@ export interface ReadAheadSource {
  * @throws {LogError | FileError | RecordError}
  */
 export async function readAhead(
-  { window, config, read }: ReadAheadSource,
+  { window, config, read, redrives }: ReadAheadSource,
   nowMs: number,
   isEnough: () => boolean,
 ): Promise<boolean> {
@@ -36,7 +38,7 @@ export async function readAhead(
     for (const batch of slice.batches) {
       if (isDone()) return false
       window.skip({ startOffset, endOffset: batch.startOffset })
-      admitBatch(window, config(), batch, () => batch, nowMs)
+      admitBatch(window, config(), batch, () => batch, nowMs, redrives)
       startOffset = batch.endOffset
     }
     window.skip({ startOffset, endOffset: slice.endOffset })

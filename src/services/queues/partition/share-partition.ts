@@ -58,6 +58,7 @@ import { writeOutcomes, type EndedJob } from './outcome-writer.ts'
 import { readAhead } from './read-ahead.ts'
 import { OffsetRuns } from '../../../queue-model/offset-runs.ts'
 import { listJobs, type JobPage, type JobQuery } from './job-list.ts'
+import type { ForeignRedrives } from './foreign-redrives.ts'
 
 /**
  * How often an idle share partition checks that the coordinator still regards it as the owner of the stored state, and how long
@@ -115,6 +116,7 @@ export interface SharePartitionOptions {
   readonly batchBytesMax: (topic: string) => number
   /** Whether the names of jobs apply to this queue and topic. */
   readonly honorsNames: () => boolean
+  readonly redrives: ForeignRedrives
   readonly onClosed: () => void
 }
 
@@ -493,6 +495,7 @@ export class SharePartition {
       window: this.#window,
       config,
       read: this.#readBatches,
+      redrives: this.#options.redrives,
       readUnstable: this.#readUnstable,
       stableEndOffset: () => this.#visibleEndOffset(),
       applyNames: () => this.#applyNames(),
@@ -604,7 +607,12 @@ export class SharePartition {
     if (window.expire()) this.#wake()
     this.forgetDeleted()
     if (window.deliverable === null) await this.#readKeys()
-    const source = { window, config: this.#options.config, read: this.#readBatches }
+    const source = {
+      window,
+      config: this.#options.config,
+      read: this.#readBatches,
+      redrives: this.#options.redrives,
+    }
     const isEnough = (): boolean => takesSuspects || readyCount() >= wantedCount
     if (await readAhead(source, nowMs, isEnough)) this.#stopEarly()
     return Math.min(wantedCount, readyCount())
@@ -618,6 +626,7 @@ export class SharePartition {
       this.#cache,
       (hasNames) => this.names.allowsLocks(hasNames),
       this.#attempts,
+      this.#options.redrives,
     )
     // Read the clock before `expire`, so that a new record cannot be due while an older one with the same due time still waits.
     const nowMs = this.#ports.clock.wallTimeMs()

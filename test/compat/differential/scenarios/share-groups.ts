@@ -24,6 +24,8 @@ const EPOCHS = ['memberEpoch', 'groupEpoch', 'assignmentEpoch']
 const OWN_FIELDS = [
   'acquiredCount',
   'delayedCount',
+  'exactDelayedCount',
+  'deadLetterCount',
   'deadLetterPendingCount',
   'deadLetteredCount',
   'deadLetterError',

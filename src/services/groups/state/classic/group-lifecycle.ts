@@ -48,6 +48,7 @@ import { MemberTable, type ReadonlyMemberTable } from './member-table.ts'
 import { RecordRoom } from './record-room.ts'
 import { RoundTimer } from './round-timer.ts'
 import { TakeOvers } from './take-overs.ts'
+import { REDRIVE_GROUP_SUFFIX } from '../../../../records/dead-letter-marks.ts'
 
 export type ClassicState = 'Empty' | 'PreparingRebalance' | 'CompletingRebalance' | 'Stable' | 'Dead'
 
@@ -401,7 +402,10 @@ export class GroupLifecycle {
       return
     }
     this.#setJoinDeadline()
-    const delayMs = this.#context.config.initialRebalanceDelayMs
+    // A redrive joins its group alone, as a lock, so no further member is expected.
+    const delayMs = this.groupId.endsWith(REDRIVE_GROUP_SUFFIX)
+      ? 0
+      : this.#context.config.initialRebalanceDelayMs
     this.#initialDelay.start(delayMs, members.rebalanceTimeoutMs(), () => this.#complete())
   }
 

@@ -139,16 +139,25 @@ export class StoredState {
     return [...this.#spans.values()]
   }
 
-  /** @param nowMs - Wall clock. A packed retry stays packed after it is due, so only the time tells whether it is delayed. */
+  /**
+   * Counts the delayed records, except those in `findUncountedSpans`. A delay stays stored after it is due until a leader ends it, so
+   * only the time tells.
+   *
+   * @param nowMs - Wall clock.
+   */
   countDelayed(nowMs: number): number {
-    const deleted = { startOffset: 0, endOffset: this.#logStart?.offset ?? 0 }
-    const deletedCount = this.#ranges.countWithin(RecordState.DELAYED, deleted) + this.#countDeletedInSpans()
-    return (
-      this.#ranges.count(RecordState.DELAYED) +
-      this.#countInSpans() -
-      deletedCount +
-      this.#ranges.retries.countLater(deleted.endOffset, nowMs)
-    )
+    const { logStartOffset } = this
+    let count = this.#ranges.retries.countLater(logStartOffset, nowMs)
+    for (const range of this.#ranges.within({ startOffset: logStartOffset, endOffset: Infinity }))
+      if (range.state === RecordState.DELAYED && range.dueMs > nowMs)
+        count += range.endOffset - range.startOffset
+    for (const span of this.#spans.values()) if (this.#isAllDelayed(span, nowMs)) count += span.recordCount
+    return count
+  }
+
+  /** The delay spans that are partly due or deleted. Only the log tells how many of their records are delayed. */
+  findUncountedSpans(nowMs: number): DelaySpan[] {
+    return this.spans.filter((span) => !this.#isAllDelayed(span, nowMs))
   }
 
   /** The number of unfinished records below `nextOffset`, minus the records from `nextOffset` on that are already cancelled or deleted. */
@@ -388,6 +397,10 @@ export class StoredState {
 
   #partRecord(part: number, bytes: Uint8Array | null): StateRecord {
     return { kind: 'ShareRetries', key: { ...this.key, part }, value: bytes && { bytes } }
+  }
+
+  #isAllDelayed({ startOffset, dueMs }: DelaySpan, nowMs: number): boolean {
+    return dueMs > nowMs && startOffset >= this.logStartOffset
   }
 
   #countDeleted(): number {

@@ -1,0 +1,39 @@
+/**
+ * The header that reserves a redriven job for its queue. The other queues of the topic finish the record unseen.
+ *
+ *   value := topic " " checksum " " queue        checksum: CRC-32C of the record's key, "-", and that of its value, in hex
+ *
+ * The topic and the checksum make the header void on another record, to which a foreign client has copied it. A void mark reserves
+ * nothing, so an error here can repeat a job but not lose it. Data plane.
+ */
+import { crc32c } from '../bytes/crc32c.ts'
+import { decodeUtf8 } from '../bytes/utf8.ts'
+import type { RecordHeader } from './batch-builder.ts'
+
+export const REDRIVE_MARK_HEADER = 'millrace-redriven-for'
+
+interface Contents {
+  readonly key: Uint8Array | null
+  readonly value: Uint8Array | null
+}
+
+export function redriveMark(queue: string, topic: string, record: Contents): RecordHeader {
+  return { key: REDRIVE_MARK_HEADER, value: new TextEncoder().encode(prefixOf(topic, record) + queue) }
+}
+
+/** The queue for which a record of this topic is reserved, or null if it is for all. */
+export function findReservingQueue(
+  topic: string,
+  record: Contents & { readonly headers: readonly RecordHeader[] },
+): string | null {
+  const mark = record.headers.findLast(({ key }) => key === REDRIVE_MARK_HEADER)?.value ?? null
+  if (mark === null) return null
+  const [text, prefix] = [decodeUtf8(mark, 0, mark.length), prefixOf(topic, record)]
+  return text.startsWith(prefix) ? text.slice(prefix.length) : null
+}
+
+function prefixOf(topic: string, { key, value }: Contents): string {
+  const hexOf = (bytes: Uint8Array | null): string =>
+    bytes === null ? '' : (crc32c(bytes) >>> 0).toString(16)
+  return `${topic} ${hexOf(key)}-${hexOf(value)} `
+}
