@@ -265,17 +265,21 @@ it('finds a text that JSON has escaped', async () => {
 it.each([
   ['chosen', { only: [0, 3].map((offset) => ({ partition: 0, offset })) }, ['0:2', '0:5']],
   ['oldest', { limit: 1 }, ['0:2', '0:3', '0:5']],
-])('keeps what another call handles during a redrive of the %s dead letters', async (name, options, left) => {
+])('lets another call wait for a redrive of the %s dead letters', async (name, options, left) => {
   const group = `during-${name}`
   await millrace(`queue create ${group} -p 1`)
   await addLetters(group, [...'abcabc'])
   const { send: original } = RedriveSender.prototype
+  let discarding
   const spy = vi.spyOn(RedriveSender.prototype, 'send').mockImplementationOnce(async function (...all) {
-    await millrace(`queue discard ${group} --error b --yes`)
+    const refusal = broker.client.admin().discardDeadLetters(group, { timeoutMs: 1000 })
+    await expect(refusal).rejects.toThrow('another redrive or discard is still running')
+    discarding = millrace(`queue discard ${group} --error b --yes`)
     return original.apply(this, all)
   })
   onTestFinished(() => spy.mockRestore())
   await redriveDeadLetters(Admin.requestsOf(broker.client.admin()), group, options)
+  await discarding
   expect((await json(`queue dead-letters ${group}`)).map(({ id }) => id)).toEqual(left)
 })
 

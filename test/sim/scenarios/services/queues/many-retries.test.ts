@@ -163,14 +163,14 @@ it('the text by which a mirror notices changed positions follows the packed retr
   ])
 })
 
-it('counts the delayed jobs of a paused queue, except cancelled ones and those beyond the first MiB', async () => {
+it('counts the delayed jobs of a paused queue, except cancelled ones', async () => {
   const world = await QueueWorld.start({ brokers: 3, queue: { paused: true } })
   const delayed = { value: 'later', dueMs: world.nowMs() + HOUR_MS }
   await world.send(['ready', delayed, delayed, delayed, { value: 'due', dueMs: 1 }])
   await world.run(world.admin.cancelJob('q', { topic: 'q', partition: 0, offset: 2 }))
   expect(await world.describe()).toMatchObject({ depth: 4, delayed: 2 })
   for (const job of [...Array(3).fill('x'.repeat(500_000)), delayed]) await world.send([job])
-  expect((await world.describe()).delayed).toBe(2)
+  expect((await world.describe()).delayed).toBe(3)
 })
 
 it('retries that are due for their last attempt need few fetches, and so do not hold back a new job', async () => {
