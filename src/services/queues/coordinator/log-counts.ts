@@ -16,6 +16,8 @@ type Query = RequestOf<'FindDelayed'>['queries'][number]
 
 /** The pauses between the queries to a leader that is reading, in ms. They suffice for a short backlog; a long one stays unknown. */
 const PAUSES_MS = [2, 8, 20, 50, 120]
+/** No query is repeated after this long, in ms, however slow the earlier ones were. */
+const REPEAT_MS = 200
 
 /** The delayed records of a share partition, as its state was at one moment. */
 export interface DelayPlan {
@@ -73,7 +75,7 @@ export async function countDeadLetters(
   { groupId, deadLetters }: RequestOf<'DescribeShareGroupOffsets'>['groups'][number],
 ): Promise<number> {
   const { deadLetterTopic } = services.queueCoordinator.configOf(groupId)
-  const topicId = services.image().topicsByName.get(deadLetterTopic ?? '')?.id
+  const topicId = services.image().topicsByName.get(deadLetterTopic)?.id
   if (topicId === undefined) return NO_COUNT.unknown
   const queries = Array.from(
     new Map(deadLetters.map(({ partition, offsets }) => [partition, offsets])),
@@ -97,11 +99,12 @@ async function askLeaders(
   { clock, image, queueCoordinator }: Services,
   queries: readonly Query[],
 ): Promise<number[]> {
-  const asked = queries.map((query) => ({ query, count: NO_COUNT.unknown as number }))
+  const asked = queries.map((query): { query: Query; count: number } => ({ query, count: NO_COUNT.unknown }))
   const byLeader = groupBy(
     asked,
     ({ query }) => image().topicsById.get(query.topicId)?.partitions[query.partition]?.leader ?? null,
   )
+  const endMs = clock.monotonicMs() + REPEAT_MS
   const ask = async ([leaderId, some]: [number | null, typeof asked]): Promise<void> => {
     for (let round = 0, open = some; open.length > 0 && round <= PAUSES_MS.length; round++) {
       if (round > 0) await sleep(clock, PAUSES_MS[round - 1]!)
@@ -115,6 +118,7 @@ async function askLeaders(
         // Keep the first end, or the reader would never catch up with a log that grows.
         one.query = { ...one.query, endOffset: results[index]?.endOffset ?? NO_OFFSET }
       }
+      if (clock.monotonicMs() >= endMs) return
       open = open.filter((_, index) => results[index]?.isReading === true)
     }
   }

@@ -17,10 +17,13 @@ import type { Handler } from '../../../broker/services.ts'
 import { GROUP_OPERATIONS } from '../../../broker/handlers/authorized-operations.ts'
 import { namedOnce } from '../../../broker/handlers/named-once.ts'
 import type { CoordinatorServices } from './queue-coordinator.ts'
+import { within } from '../../../base/wait.ts'
 
 type GroupOffsets = ResponseInputOf<'DescribeShareGroupOffsets'>['groups'][number]
 
 const INT32_MAX = 2 ** 31 - 1
+/** How long a description waits for the search for the oldest ready record, in ms. A later one uses what the search has found. */
+const AGES_WAIT_MS = 600
 
 export interface FailureFields {
   readonly errorCode: number
@@ -209,7 +212,11 @@ async function describeTopic(
   const hasActivity = !includeDelivery && !omitsActivity
   const [counts, ages] = await Promise.all([
     countDelays(services, plans, ({ key }) => endOffsets.get(key.partition)),
-    findReadyAges(services, hasActivity ? stored.filter(({ key }) => endOffsets.has(key.partition)) : []),
+    within(
+      services.clock,
+      AGES_WAIT_MS,
+      findReadyAges(services, hasActivity ? stored.filter(({ key }) => endOffsets.has(key.partition)) : []),
+    ),
   ])
   const delayedCounts = new Map(plans.map((plan, index) => [plan, counts[index]!]))
   const nowMs = services.clock.wallTimeMs()
@@ -220,7 +227,7 @@ async function describeTopic(
     return {
       ...partition,
       ...(hasActivity && {
-        activity: describeActivity(queueCoordinator.activityOf(state), ages.get(state), nowMs),
+        activity: describeActivity(queueCoordinator.activityOf(state), ages?.get(state), nowMs),
       }),
       // Clients of 0.8.0 read only `delayedCount`, and take it for a lower bound.
       ...(count !== null && {
