@@ -9,6 +9,7 @@ import {
   JOB_REPLACES_HEADER,
   NO_READER,
 } from '../../records/job-names.ts'
+import { REDRIVE_MARK_HEADER } from '../../records/redrive-mark.ts'
 import type {
   DeadLetterOptions,
   ListJobsOptions,
@@ -242,9 +243,9 @@ export class Jobs<V = unknown, R = unknown> {
   }
 
   /**
-   * Counts the jobs of all priorities.
+   * Counts the jobs of all priorities. It waits for a leader that is still reading a long backlog.
    *
-   * @throws {ClientError} As `describeQueues`, and if a partition is unavailable or the user may not describe a priority's topic.
+   * @throws {ClientError} As `describeQueues`, and if a count stays unknown or the user may not describe a priority's topic.
    */
   counts(options: AdminOptions = {}): Promise<JobsCounts> {
     return this.#withQueue('count the jobs of', options, CALL_OPTIONS, async (own) =>
@@ -704,7 +705,10 @@ function ownHeaders(
 ): ReturnType<typeof headerPairs> | undefined {
   if (headers === undefined) return undefined
   return headerPairs(headers, topic).filter(([key, value]) => {
-    if ([JOB_NAME_HEADER, JOB_REPLACES_HEADER, JOB_REDRIVES_HEADER].includes(key) || isAttemptHeader(key))
+    if (
+      [JOB_NAME_HEADER, JOB_REPLACES_HEADER, JOB_REDRIVES_HEADER, REDRIVE_MARK_HEADER].includes(key) ||
+      isAttemptHeader(key)
+    )
       return false
     return !(
       isConditionHeader(key) &&
