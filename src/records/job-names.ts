@@ -40,6 +40,11 @@ export function nameText(name: Uint8Array): string {
   return idText(name)
 }
 
+/** Why a leader refuses a named job whose sender has assumed one priority. The client recognizes this text. */
+export function hasPrioritiesMessage(groupId: string): string {
+  return `queue '${groupId}' has several priorities`
+}
+
 /** Marks the error of a batch in which only some named records exceed a limit. @param index - The first such record. */
 export function overLimitMessage(cause: string, index: number): string {
   return `${cause} (record ${index} of its batch)`

@@ -84,7 +84,9 @@ it(
       sleep,
     })
     onTestFinished(() => void callers.stop())
-    const handles = Array.from({ length: 3 }, () => connect(CLIENT_OPTIONS).jobs('q'))
+    const handles = Array.from({ length: 3 }, () =>
+      connect(CLIENT_OPTIONS).jobs('q', { nameScope: 'priority' }),
+    )
     for (const jobs of handles) void callers.use(jobs)
 
     /** Resolves with the index of the next worker that starts a job. */
@@ -140,7 +142,7 @@ it(
     callers.followAll()
     // The model reports the calls that still wait.
     await until('all results have arrived', () => !callers.isWaiting, WAIT_MS).catch(() => undefined)
-    await callers.getAll(operator.jobs('q'))
+    await callers.getAll(operator.jobs('q', { nameScope: 'priority' }))
     await callers.readTopics(operator)
     await killWorkers()
 

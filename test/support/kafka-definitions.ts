@@ -90,6 +90,7 @@ const OWN_FIELDS: Readonly<Record<string, string>> = {
   'DescribeClusterResponse.foundingId': 'A mirror recognizes its source',
   'MetadataResponse.cutOffNodeId': 'The sender, if its metadata may be stale',
   'ListOffsetsRequest.topics.partitions.partitionCount': 'The count that the leader must enforce',
+  'ProduceRequest.topicData.partitionData.onePriorityQueue': 'Its names were looked up at no other priority',
   'ProduceRequest.topicData.partitionData.partitionCount': 'The count by which new keys were placed',
   'ProduceRequest.topicData.partitionData.requiredChecks':
     'The condition headers that the topic must enforce',

@@ -164,7 +164,7 @@ export class AppendChecks {
           error: 'INVALID_RECORD',
           message: 'Cannot append a job with a name: it needs acks=all, and no transaction',
         }
-      const nameFailure = jobNames.findFailure(partition, named)
+      const nameFailure = jobNames.findFailure(partition, named, data.onePriorityQueue)
       if (nameFailure !== null) return nameFailure
     }
     const hasStaleCount = isCountStale(image(), partition, partitionCount)

@@ -1,5 +1,5 @@
 /** The requests that find single jobs, at the leaders of their partitions and of the outcome topic. Control plane. */
-import type { RequestOf, ResponseOf } from '../../protocol/apis.ts'
+import type { RequestInputOf, RequestOf, ResponseOf } from '../../protocol/apis.ts'
 import { outcomeTopic } from '../../queue-model/queue-topics.ts'
 import { OUTCOME_PARTITION, parseOutcome, type StoredOutcome } from '../../records/job-outcomes.ts'
 import type { AdminRequests } from '../admin/admin-requests.ts'
@@ -9,6 +9,8 @@ import { brokerError } from '../client-error.ts'
 import type { TopicPartition } from '../cluster/topic-info.ts'
 
 export type FoundJob = ResponseOf<'FindJobs'>['found'][number]
+
+export type JobQuery = RequestInputOf<'FindJobs'>['queries'][number]
 
 export interface Lookup {
   readonly requests: AdminRequests
@@ -29,9 +31,9 @@ export function findJobs(
   { requests, attempted, options }: Lookup,
   groupId: string,
   { topic, partition }: TopicPartition,
-  queries: RequestOf<'FindJobs'>['queries'],
+  queries: readonly JobQuery[],
   extras: Partial<Pick<RequestOf<'FindJobs'>, 'awaitsOutcomes' | 'watchId' | 'watchLabel'>> = {},
-): Promise<Pick<ResponseOf<'FindJobs'>, 'found' | 'partitionCount' | 'brokerId'>> {
+): Promise<Pick<ResponseOf<'FindJobs'>, 'found' | 'partitionCount' | 'brokerId' | 'priorities'>> {
   return callLeader(requests, { topic, partition }, attempted, options, async (link, timeoutMs) => {
     const request = { groupId, topicName: topic, partition, queries, ...extras }
     const response = await link.request('FindJobs', request, { signal: options.signal, timeoutMs })

@@ -75,6 +75,17 @@ export class JobResults {
     this.#closed = closed
   }
 
+  /** Waits for the result of a job that was looked up by its name. @param job - Null if none was found. */
+  async waitForFound<R>(job: JobIdentity | null, { attempted, options }: Lookup): Promise<R> {
+    if (job !== null) return this.wait<R>(job, { signal: options.signal })
+    if (this.#layout.hasOutcomes)
+      throw new JobError(attempted, 'unknown', 'no job has that name, or its outcome has expired')
+    throw new ClientError(
+      'CLIENT_BAD_ARGUMENT',
+      `${attempted}: it stores no outcomes. Pass outcomes: true to client.jobs`,
+    )
+  }
+
   async wait<R>(job: JobIdentity, options: { readonly signal?: AbortSignal | undefined }): Promise<R> {
     checkOptions('the options of result', options, { signal: true })
     const { signal } = options

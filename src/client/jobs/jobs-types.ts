@@ -13,8 +13,9 @@ export interface JobsSettings<V = unknown> extends NewQueue {
   readonly value?:
     { readonly serialize: Serializer<V>; readonly deserialize: Deserializer<V | null> } | undefined
   /**
-   * Where a name is unique: within its `priority` (default), or in the whole `queue`. With `queue`, `add`, `get`, `cancel` and `result`
-   * find a name at any priority. Two processes that add a name at different priorities at the same moment may both add a job.
+   * Where a name is unique: in the whole `queue` (default), or within its `priority`. With `queue`, two processes that add a name at
+   * different priorities at the same moment may both add a job. With `priority`, adding a named job needs no right to read, and a queue
+   * with `orderByKey` takes a `key` at any priority, and orders it only within that one.
    */
   readonly nameScope?: 'priority' | 'queue' | undefined
   /**
@@ -37,7 +38,10 @@ export interface AddJobOptions {
   readonly ifExists?: 'keep' | 'replace' | undefined
   /** One of the queue's `priorities`. Default `normal`. */
   readonly priority?: string | undefined
-  /** Chooses the partition and, with `orderByKey`, the jobs that this one waits for. A job has a name or a key, not both. */
+  /**
+   * Chooses the partition and, with `orderByKey`, the jobs that this one waits for. Such a queue takes a key only at the priority
+   * `normal`; see `nameScope`. A job has a name or a key, not both.
+   */
   readonly key?: string | undefined
   /** As in `Producer.send`: adds nothing if a job with this ID was added within the deduplication window. */
   readonly id?: string | undefined
@@ -84,7 +88,7 @@ export interface OutcomeStream {
 
 /** Options of `Jobs.get` and `Jobs.cancel`. */
 export interface NamedJobOptions {
-  /** The job's priority. Default `normal`. With `nameScope: 'queue'`, all priorities are searched. */
+  /** With `nameScope: 'priority'`, the job's priority. Default `normal`. Otherwise all priorities are searched. */
   readonly priority?: string | undefined
   readonly signal?: AbortSignal | undefined
   /** Default: the client's `requestTimeoutMs`, for each request. */

@@ -52,6 +52,7 @@ import type { NamedCall } from './named-jobs.ts'
 import type { QueueNames } from './queue-names.ts'
 import type { Setup } from './queue-setup.ts'
 import { outcomeStreamOf, topicOfPriority } from './queue-layout.ts'
+import type { RecentSettings } from './recent-settings.ts'
 
 const SETTINGS: Readonly<Record<string, true>> = {
   ...Object.fromEntries(SETTING_NAMES.map((name) => [name, true])),
@@ -108,8 +109,8 @@ export interface JobsHost {
 
 interface Prepared extends Setup {
   readonly results: JobResults
-  /** Null unless names are unique in the whole queue. */
-  readonly names: QueueNames | null
+  readonly names: QueueNames
+  readonly recent: RecentSettings
 }
 
 /**
@@ -154,7 +155,7 @@ export class Jobs<V = unknown, R = unknown> {
     checkOptions('the settings of a queue', settings, SETTINGS)
     const {
       value = json<V>(),
-      nameScope = 'priority',
+      nameScope = 'queue',
       lineTimeoutMs,
       deliveryTimeoutMs,
       ...rest
@@ -181,7 +182,8 @@ export class Jobs<V = unknown, R = unknown> {
    * Adds a job. The value is serialized during the call.
    *
    * @returns The job, once all in-sync replicas have stored it.
-   * @throws {ClientError} As `Producer.send`, and on first use as `createQueue`.
+   * @throws {ClientError} As `Producer.send`, and on first use as `createQueue`. In a queue with priorities, a name needs the rights
+   *   of `cancel`, unless `nameScope` is `priority`.
    */
   add(value: V, options: AddJobOptions = {}): Promise<AddedJob<R>> {
     return track(
@@ -199,11 +201,11 @@ export class Jobs<V = unknown, R = unknown> {
    */
   get(name: string, options: GetJobOptions = {}): Promise<JobStatus<R, V> | null> {
     const known = { ...NAMED_JOB_OPTIONS, withValue: true } as const
-    return this.#withName('get', name, options, known, async (calls) => {
+    return this.#withName('get', name, options, known, async (call, { names }) => {
       const withValue = flag('withValue', options.withValue ?? false)
-      const status = await (await loadNames()).getNewest<R>(calls)
+      const status = await names.get<R>(call)
       if (status === null || !withValue) return status as JobStatus<R, V> | null
-      return (await loadContents()).addValue(calls[0]!, status, this.#format.deserialize)
+      return (await loadContents()).addValue(call, status, this.#format.deserialize)
     })
   }
 
@@ -215,8 +217,8 @@ export class Jobs<V = unknown, R = unknown> {
    */
   result(name: string, options: Pick<NamedJobOptions, 'priority' | 'signal'> = {}): Promise<R> {
     const known = { priority: true, signal: true } as const
-    return this.#withName('await', name, options, known, async (calls, { results }) =>
-      (await loadNames()).awaitNewest<R>(calls, results),
+    return this.#withName('await', name, options, known, async (call, { names, results }) =>
+      results.waitForFound<R>(await names.get(call), call),
     )
   }
 
@@ -227,9 +229,7 @@ export class Jobs<V = unknown, R = unknown> {
    * @throws {ClientError} `INVALID_RECORD_STATE` if the job is running; `GROUP_AUTHORIZATION_FAILED` and others.
    */
   cancel(name: string, options: NamedJobOptions = {}): Promise<boolean> {
-    return this.#withName('cancel', name, options, NAMED_JOB_OPTIONS, async (calls) =>
-      (await loadNames()).cancelAll(calls),
-    )
+    return this.#withName('cancel', name, options, NAMED_JOB_OPTIONS, (call, { names }) => names.cancel(call))
   }
 
   /**
@@ -470,25 +470,34 @@ export class Jobs<V = unknown, R = unknown> {
       )
     }
     // Every add awaits the same steps, so that adds reach the producer in the order of their calls.
-    const { layout, results, names, isMillrace } = await limit(this.#prepare())
+    const { layout, results, names, recent, isMillrace } = await limit(this.#prepare())
     record.topic = topicOfPriority(layout, priority)
     if (notBefore !== undefined && !isMillrace)
       throw new ClientError(
         'CLIENT_UNSUPPORTED_BY_BROKER',
         `${attempted} with notBefore: the broker is Apache Kafka or another product without delays, so the job would run at once. Use a Millrace cluster, or add the job when it is due`,
       )
-    const send = (attempt: number): Promise<Delivery> =>
-      producer.send(record, writeOptions).catch(async (error: unknown) => {
+    if (name === null && priority !== DEFAULT_PRIORITY && isMillrace && this.#nameScope === 'queue') {
+      // A job without a key waits too, so that it does not overtake one with a key.
+      const { orderByKey } = await limit(key === null ? recent.last() : recent.read())
+      if (key !== null && orderByKey === true)
+        throw new ClientError(
+          'CLIENT_BAD_ARGUMENT',
+          `${attempted} with a key at priority '${priority}': queue '${this.name}' has orderByKey, which holds only within one priority, so jobs of that key could overlap. Use priority '${DEFAULT_PRIORITY}', or pass nameScope: 'priority' to client.jobs if each key keeps to one priority`,
+        )
+    }
+    const send = (sendOptions: NamedWriteOptions, attempt = 0): Promise<Delivery> =>
+      producer.send(record, sendOptions).catch(async (error: unknown) => {
         if (!(error instanceof KeyConflictError) || attempt === REROUTES.countMax) throw error
         // Partitions were added, so the name belongs to another one now.
         await pause(clock, attempt * REROUTES.pauseMs, attempted, signal)
         await this.#requests.refresh({ signal })
-        return send(attempt + 1)
+        return send(sendOptions, attempt + 1)
       })
     const naming = writeOptions[NAMING]
     const { delivery, priority: chosen } =
-      names === null || naming === undefined
-        ? { delivery: await send(0), priority }
+      naming === undefined
+        ? { delivery: await send(writeOptions), priority }
         : await names.add(
             {
               requests: this.#requests,
@@ -502,9 +511,10 @@ export class Jobs<V = unknown, R = unknown> {
             {
               isReplacement: naming.isReplacement,
               limit,
-              send: (topic) => {
+              send: (topic, assumesOnePriority) => {
                 record.topic = topic
-                return send(0)
+                if (!assumesOnePriority) return send(writeOptions)
+                return send({ ...writeOptions, [NAMING]: { ...naming, onePriorityQueue: this.name } })
               },
             },
           )
@@ -544,13 +554,13 @@ export class Jobs<V = unknown, R = unknown> {
     })
   }
 
-  /** Runs a call by name. `use` gets one `NamedCall` for each priority in the name's scope. */
+  /** Runs a call by name, once the queue is set up. */
   #withName<T>(
     verb: string,
     name: string,
     options: NamedJobOptions,
     known: Readonly<Record<string, true>>,
-    use: (calls: readonly NamedCall[], prepared: Prepared) => Promise<T>,
+    use: (call: NamedCall, prepared: Prepared) => Promise<T>,
   ): Promise<T> {
     return this.#call(async () => {
       checkOptions(`the options of ${verb === 'await' ? 'result' : verb}`, options, known)
@@ -558,7 +568,7 @@ export class Jobs<V = unknown, R = unknown> {
       const bytes = nameBytesOf(name)
       const attempted = `Cannot ${verb} job ${show(name)} of queue '${this.name}'`
       const prepared = await abortable(this.#prepare(), attempted, signal)
-      const { layout, names } = prepared
+      const { layout } = prepared
       const call = {
         requests: this.#requests,
         attempted,
@@ -568,7 +578,7 @@ export class Jobs<V = unknown, R = unknown> {
         name,
         bytes,
       }
-      return use(names === null ? [call] : await names.spread(call), prepared)
+      return use(call, prepared)
     })
   }
 
@@ -625,9 +635,9 @@ export class Jobs<V = unknown, R = unknown> {
   }
 
   async #setUp(warns: boolean): Promise<Prepared> {
-    const [[{ setUpQueue }, { JobResults }], scope] = await Promise.all([
+    const [[{ setUpQueue }, { JobResults }], [{ QueueNames }, { RecentSettings }]] = await Promise.all([
       loadModule(() => Promise.all([import('./queue-setup.ts'), import('./job-results.ts')])),
-      this.#nameScope === 'queue' ? loadNames() : null,
+      loadModule(() => Promise.all([import('./queue-names.ts'), import('./recent-settings.ts')])),
       this.#destroyed,
     ])
     const [requests, { signal }] = [this.#requests, this.#closed]
@@ -641,12 +651,12 @@ export class Jobs<V = unknown, R = unknown> {
         this.#rechecks,
         this.#keepActive(() => recheck),
       )
-    const names = scope === null ? null : new scope.QueueNames(requests, layout, signal)
-    return { ...setup, names, results: new JobResults(requests, layout, signal) }
+    const recent = new RecentSettings(requests, this.name, { orderByKey: setup.ordersByKey }, signal)
+    const names = new QueueNames(layout, recent, setup.isMillrace && this.#nameScope === 'queue')
+    return { ...setup, names, recent, results: new JobResults(requests, layout, signal) }
   }
 }
 
-const loadNames = () => loadModule(() => import('./queue-names.ts'))
 const loadContents = () => loadModule(() => import('./queue-contents.ts'))
 
 /** Whether an error means that the queue was deleted, or the cluster was reset. A send to a deleted topic can also time out. */

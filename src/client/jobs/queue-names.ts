@@ -1,160 +1,275 @@
 /**
- * Finds, cancels and adds a named job across priorities. Each priority's leader knows only its own names, so all are asked.
+ * Adds, finds and cancels a named job across priorities. Each priority's leader knows only its own names, so all are asked.
  *
- * Invariant: an add looks up the name before it sends its job, and afterwards cancels only the jobs that it found. So a crash between
- * the steps leaves both jobs, and two simultaneous replacements cannot cancel each other.
+ * Invariants (docs/development/jobs-design.md J15 and J16):
+ * - An add looks up the name before it sends its job, and afterwards cancels only the jobs that it found. So a crash between the steps
+ *   leaves both jobs, and two simultaneous replacements cannot cancel each other.
+ * - While a job of the name runs, a new one goes to that job's priority, because only that leader can hold it back.
+ * - A job that a replacement will cancel is withheld from the lookup on, so that it cannot start in between.
  */
-import { DEFAULT_PRIORITY, priorityTopic } from '../../queue-model/queue-topics.ts'
 import { JOB_STATES, NO_JOB } from '../../protocol/messages/queue-jobs.ts'
+import { hasPrioritiesMessage } from '../../records/job-names.ts'
 import { abortable } from '../abortable-waits.ts'
-import { cancelJob } from '../admin/admin-jobs.ts'
-import { describeSettings } from '../admin/admin-queues.ts'
-import type { AdminRequests } from '../admin/admin-requests.ts'
 import { ClientError } from '../client-error.ts'
 import type { Delivery } from '../producer/producer-options.ts'
-import { JobError } from './job-error.ts'
-import type { JobResults } from './job-results.ts'
 import type { JobStatus } from './jobs-types.ts'
-import { cancelNamedJob, findByName, getJob, type NamedCall } from './named-jobs.ts'
+import {
+  cancelFound,
+  cancelNamedJob,
+  findByName,
+  getJob,
+  isNameRunning,
+  type NamedCall,
+  type PlacedJob,
+} from './named-jobs.ts'
 import { isUnfinished, topicOfPriority, type QueueLayout } from './queue-layout.ts'
-import { findPartitions, unlessDenied } from './queue-setup.ts'
+import type { RecentSettings } from './recent-settings.ts'
 
-/** How long the list of priorities is used before it is read again, in ms. Another process may add one. */
-const PRIORITIES_AGE_MS_MAX = 1000
+/** How long a leader withholds a job that is being replaced, which outlasts a failover, and how often that is renewed. */
+const HOLD = { durationMs: 30_000, renewalMs: 10_000 }
+/** The errors of a priority that has no topic or no positions, and therefore no named job. */
+const ABSENT: readonly string[] = ['UNKNOWN_TOPIC_OR_PARTITION', 'GROUP_ID_NOT_FOUND']
 
-interface Sender {
+export interface Sender {
   readonly isReplacement: boolean
   /** Limits a wait that comes before the send. */
   readonly limit: <T extends object>(work: Promise<T>) => Promise<T>
-  readonly send: (topic: string) => Promise<Delivery>
+  /** @param assumesOnePriority - Whether the leader must refuse the job if the queue has several. */
+  readonly send: (topic: string, assumesOnePriority: boolean) => Promise<Delivery>
 }
 
-/** The names of a handle with `nameScope: 'queue'`. */
+interface Added {
+  readonly delivery: Delivery
+  readonly priority: string
+}
+
+/** A priority at which a job has the name, or a replaced job of the name still runs. */
+interface Holder extends PlacedJob {
+  readonly call: NamedCall
+  readonly isRunning: boolean
+}
+
+interface Add {
+  /** Settles when this and all earlier adds of its name have. */
+  settled: Promise<unknown>
+  /** The priority to which it was sent, if it leaves no job of its name at another one. */
+  solePriority: string | null
+}
+
 export class QueueNames {
-  readonly #requests: AdminRequests
-  readonly #closed: AbortSignal
-  #layout: QueueLayout
-  #readAtMs: number
-  #reading: Promise<void> | null = null
-  /** The last unsettled add of each name. The next one waits for it, so that one handle does not race with itself. */
-  readonly #adding = new Map<string, Promise<unknown>>()
+  readonly #layout: QueueLayout
+  readonly #settings: RecentSettings
+  readonly #spansPriorities: boolean
+  /** The priorities to search, each with a layout that has it. Leaders report those that other processes add. */
+  readonly #searched = new Map<string, QueueLayout>()
+  /** Whether the last leader that responded did not report the priorities, as in 0.8.0. */
+  #lacksReports = false
+  /** The last unsettled add of each name, so that one handle does not race with itself. */
+  readonly #adding = new Map<string, Add>()
+  /** The unsettled adds that were sent without a lookup. A leader may refuse them, and later adds must not overtake them then. */
+  readonly #direct = new Set<Promise<unknown>>()
+  #directEnded: Promise<object> | null = null
   /** Settles when all earlier adds have reached the producer or failed, so that jobs keep the order of their calls. */
   #turn: Promise<unknown> = Promise.resolve()
 
-  constructor(requests: AdminRequests, layout: QueueLayout, closed: AbortSignal) {
-    this.#requests = requests
+  /** @param spansPriorities - If false, each call concerns only its own priority. */
+  constructor(layout: QueueLayout, settings: RecentSettings, spansPriorities: boolean) {
     this.#layout = layout
-    this.#closed = closed
-    this.#readAtMs = requests.cluster.ports.clock.monotonicMs()
+    this.#settings = settings
+    this.#spansPriorities = spansPriorities
+    this.#learn(layout.priorities)
   }
 
-  /** Repeats a call for each priority of the queue. */
-  async spread(call: NamedCall): Promise<NamedCall[]> {
-    if (this.#requests.cluster.ports.clock.monotonicMs() - this.#readAtMs > PRIORITIES_AGE_MS_MAX) {
-      this.#reading ??= this.#readPriorities().finally(() => (this.#reading = null))
-      await abortable(this.#reading, call.attempted, call.options.signal)
+  /** Returns the newest unfinished job of a name, or else the newest ended one. */
+  async get<R>(call: NamedCall, isRepeat = false): Promise<JobStatus<R> | null> {
+    const [newest = null] = (await this.#search(call, (each) => getJob<R>(each))).sort(
+      (a, b) =>
+        Number(isUnfinished(b)) - Number(isUnfinished(a)) ||
+        b.timestamp - a.timestamp ||
+        Number(a.state === 'cancelled') - Number(b.state === 'cancelled'),
+    )
+    // Read again, because a replacement may have been added at a priority that had already responded.
+    const mayHaveMoved = newest?.state === 'cancelled' && this.#spansPriorities && this.#searched.size > 1
+    return mayHaveMoved && !isRepeat ? this.get(call, true) : newest
+  }
+
+  /** Cancels the name's job at each priority. */
+  async cancel(call: NamedCall): Promise<boolean> {
+    return (await this.#search(call, cancelNamedJob)).includes(true)
+  }
+
+  add(call: NamedCall, sender: Sender): Promise<Added> {
+    const { priority, layout } = call
+    if (this.#spansPriorities && this.#searched.size > 1) {
+      if (this.#direct.size === 0 && this.#directEnded === null) return this.#addInTurn(call, sender)
+      this.#directEnded ??= Promise.allSettled(this.#direct).finally(() =>
+        call.requests.cluster.ports.clock.endOfTurn(() => (this.#directEnded = null)),
+      )
+      return sender.limit(this.#directEnded).then(() => this.#addInTurn(call, sender))
     }
-    const layout = this.#layout
-    topicOfPriority(layout, call.priority)
-    return layout.priorities.map((priority) => ({ ...call, layout, priority }))
-  }
-
-  add(call: NamedCall, sender: Sender): Promise<{ delivery: Delivery; priority: string }> {
-    const [earlier, turn] = [this.#adding.get(call.name), this.#turn]
-    let pass!: () => void
-    const passed = new Promise<void>((resolve) => (pass = resolve))
-    this.#turn = turn.then(() => passed)
-    const adding = this.#add(call, sender, { earlier, turn, pass })
-    const settled = Promise.allSettled([earlier, adding.finally(pass)]).then(() => {
-      if (this.#adding.get(call.name) === settled) this.#adding.delete(call.name)
-    })
-    this.#adding.set(call.name, settled)
+    const adding = sender.send(topicOfPriority(layout, priority), this.#spansPriorities).then(
+      (delivery) => (this.#direct.delete(adding), { delivery, priority }),
+      (error: unknown) => {
+        const isRefused = error instanceof ClientError && error.code === 'POLICY_VIOLATION'
+        const hasPriorities = isRefused && error.message.includes(hasPrioritiesMessage(layout.groupId))
+        const again = hasPriorities ? this.#addInTurn(call, sender) : Promise.reject(error as Error)
+        return again.finally(() => this.#direct.delete(adding))
+      },
+    ) as Promise<Added>
+    this.#direct.add(adding)
     return adding
   }
 
-  async #add(
-    call: NamedCall,
-    { isReplacement, limit, send }: Sender,
-    order: { earlier: Promise<unknown> | undefined; turn: Promise<unknown>; pass: () => void },
-  ): Promise<{ delivery: Delivery; priority: string }> {
-    const findHolders = async () => {
-      await order.earlier
-      const calls = await this.spread(call)
-      const found = await Promise.all(
-        calls.map(async (each) => ({ ...(await findByName(each)), priority: each.priority })),
-      )
-      await order.turn
-      return found.filter(({ job }) => job.offset !== NO_JOB && job.state !== JOB_STATES.failed)
+  async #addInTurn(call: NamedCall, { isReplacement, limit, send }: Sender): Promise<Added> {
+    const [earlier, turn] = [this.#adding.get(call.name), this.#turn]
+    let [pass, settle] = [(): void => undefined, (): void => undefined]
+    const passed = new Promise<void>((resolve) => (pass = resolve))
+    const ended = new Promise<void>((resolve) => (settle = resolve))
+    const own: Add = { settled: earlier?.settled.then(() => ended) ?? ended, solePriority: null }
+    this.#turn = turn.then(() => passed)
+    this.#adding.set(call.name, own)
+    let holders: Holder[] = []
+    const choose = (fallback: string): string => {
+      // To keep a job, send to its priority: the leader then reports it as a duplicate once it is committed, or adds the new job if
+      // it has ended meanwhile.
+      const holder = isReplacement ? undefined : holders.find(({ job }) => hasName(job))
+      return (holder ?? holders.find(({ isRunning }) => isRunning))?.call.priority ?? fallback
     }
-    const holders = await limit(findHolders())
-    // To keep a job, send to its priority: the leader then reports it as a duplicate once it is committed, or adds the new job if it
-    // has ended meanwhile. Do the same for a running job, because only its leader can hold back the replacement until it ends.
-    const joined = holders.filter(({ job }) => !isReplacement || job.state === JOB_STATES.running)
-    const { priority } = joined.find((each) => each.priority === call.priority) ?? joined[0] ?? call
-    const sending = send(topicOfPriority(this.#layout, priority))
-    order.pass()
-    const delivery = await sending
-    if (!isReplacement || delivery.duplicate === true) return { delivery, priority }
-    for (const { topic, partition, job } of holders.filter((each) => each.priority !== priority))
-      await cancelJob(
-        call.requests,
-        call.layout.groupId,
-        { topic, partition, offset: job.offset },
-        call.options,
-      ).catch((error: unknown) => {
-        // The old job has started meanwhile, and runs to its end.
-        if (!(error instanceof ClientError) || error.code !== 'INVALID_RECORD_STATE') throw error
-      })
-    return { delivery, priority }
+    const plan = async (): Promise<{ priority: string }> => {
+      holders = await this.#findHolders(call, isReplacement)
+      await turn
+      if (earlier !== undefined) {
+        // The lookup may have missed the earlier add's job. That does no harm if both go to the same leader.
+        const priority = choose((isReplacement ? null : earlier.solePriority) ?? call.priority)
+        if (priority === earlier.solePriority) return { priority }
+        await earlier.settled
+        holders = await this.#findHolders(call, isReplacement)
+      }
+      return { priority: choose(call.priority) }
+    }
+    const stopRenewing = isReplacement ? renewHolds(call, () => holders) : null
+    try {
+      const { priority } = await limit(plan())
+      const held = isReplacement ? holders.filter(({ job }) => hasName(job)) : []
+      holders = held.filter((each) => each.call.priority !== priority)
+      if (holders.length === 0) own.solePriority = priority
+      const sending = send(topicOfPriority(this.#layoutOf(priority), priority), false)
+      pass()
+      const delivery = await sending
+      // A duplicate of an ID replaces nothing, so end the holds.
+      if (delivery.duplicate === true) await Promise.all(held.map((each) => hold(each, 1)))
+      else if (holders.length > 0) await Promise.all(holders.map((each) => cancelFound(call, each)))
+      return { delivery, priority }
+    } finally {
+      stopRenewing?.()
+      pass()
+      settle()
+      void own.settled.then(() => this.#adding.get(call.name) === own && this.#adding.delete(call.name))
+    }
   }
 
-  /** Adds the stored priorities that the handle does not know, once the queue has positions in their topics. */
-  async #readPriorities(): Promise<void> {
-    const { groupId, priorities: known } = this.#layout
-    const [requests, options] = [this.#requests, { signal: this.#closed }]
-    const stored = await unlessDenied(describeSettings(requests, groupId, options))
-    const added = (stored?.priorities ?? [DEFAULT_PRIORITY]).filter((each) => !known.includes(each))
-    const partitions =
-      added.length === 0 ? [] : await unlessDenied(findPartitions({ requests, groupId, options }))
-    const ready = added.filter((each) =>
-      partitions?.some(({ topic }) => topic === priorityTopic(groupId, each)),
-    )
-    this.#layout = { ...this.#layout, priorities: [...known, ...ready] }
-    this.#readAtMs = requests.cluster.ports.clock.monotonicMs()
+  /** Searches the other priorities. The leader of the add's own priority checks the name itself, if the job is sent there. */
+  async #findHolders(call: NamedCall, isReplacement: boolean): Promise<Holder[]> {
+    const find = async (each: NamedCall): Promise<Holder | null> => {
+      const holdMs = isReplacement ? HOLD.durationMs : 0
+      const found = await findByName(each, { findsReplaced: true, holdMs })
+      const isFree = !hasName(found.job)
+      if (isFree && found.job.pendingOffset === NO_JOB) return null
+      const isRunning = await isNameRunning(each, found)
+      return isFree && !isRunning ? null : { ...found, call: each, isRunning }
+    }
+    try {
+      // Only a leader can tell the priorities, so ask the own one if no other is known.
+      const searchesOwn = this.#searched.size === 1
+      const holders = await this.#search(call, find, searchesOwn)
+      if (searchesOwn || !isReplacement || !holders.some(({ isRunning }) => isRunning)) return holders
+      const own = await find(call)
+      return own === null ? holders : [own, ...holders]
+    } catch (error) {
+      if (!(error instanceof ClientError) || !error.code.endsWith('_AUTHORIZATION_FAILED')) throw error
+      throw new ClientError(
+        error.code,
+        `Cannot add a job with a name to queue '${call.layout.groupId}': the user may not look the name up at the queue's other priorities. Grant READ on the queue's group and topics, or pass nameScope: 'priority' to client.jobs, with which a name is unique only within its priority`,
+        { cause: error },
+      )
+    }
+  }
+
+  /**
+   * Runs `work` for each priority, including those that become known meanwhile. A failure at one of them is thrown after the others
+   * have responded.
+   *
+   * @returns The results that are not null.
+   */
+  async #search<T>(
+    call: NamedCall,
+    work: (call: NamedCall) => Promise<T | null>,
+    includesOwn = true,
+  ): Promise<T[]> {
+    if (!this.#spansPriorities) return [await work(call)].filter((each) => each !== null)
+    if (!this.#searched.has(call.priority)) topicOfPriority(call.layout, call.priority)
+    const results: T[] = []
+    const failures: unknown[] = []
+    const visit = (priority: string): Promise<unknown> =>
+      work({ ...call, layout: this.#layoutOf(priority), priority, onPriorities: this.#onPriorities }).then(
+        (result) => result !== null && results.push(result),
+        (error: unknown) => {
+          const isAbsent = error instanceof ClientError && ABSENT.includes(error.code)
+          if (isAbsent && priority !== call.priority) this.#searched.delete(priority)
+          else failures.push(error)
+        },
+      )
+    const visited = [call.priority]
+    const visits = includesOwn ? [visit(call.priority)] : []
+    for (;;) {
+      for (const priority of this.#searched.keys()) {
+        if (visited.includes(priority)) continue
+        visited.push(priority)
+        visits.push(visit(priority))
+      }
+      if (visits.length === 0) break
+      await Promise.all(visits.splice(0))
+      if (this.#lacksReports && failures.length === 0) {
+        const stored = await abortable(this.#settings.read(), call.attempted, call.options.signal)
+        this.#learn(stored.priorities ?? [])
+      }
+    }
+    if (failures.length > 0) throw failures[0]
+    return results
+  }
+
+  readonly #onPriorities = (priorities: readonly string[]): void => {
+    this.#lacksReports = priorities.length === 0
+    this.#learn(priorities)
+  }
+
+  #learn(priorities: readonly string[]): void {
+    for (const priority of priorities)
+      if (!this.#searched.has(priority)) this.#searched.set(priority, this.#layoutOf(priority))
+  }
+
+  #layoutOf(priority: string): QueueLayout {
+    return this.#searched.get(priority) ?? { ...this.#layout, priorities: [priority] }
   }
 }
 
-/** Returns the newest unfinished job of a name, or else the newest ended one. */
-export async function getNewest<R>(
-  calls: readonly NamedCall[],
-  isRepeat = false,
-): Promise<JobStatus<R> | null> {
-  const found = (await Promise.all(calls.map((call) => getJob<R>(call)))).filter((each) => each !== null)
-  const [newest = null] = found.sort(
-    (a, b) =>
-      Number(isUnfinished(b)) - Number(isUnfinished(a)) ||
-      b.timestamp - a.timestamp ||
-      Number(a.state === 'cancelled') - Number(b.state === 'cancelled'),
-  )
-  // Read again, because a replacement may have been added at a priority that had already responded.
-  return newest?.state === 'cancelled' && calls.length > 1 && !isRepeat ? getNewest(calls, true) : newest
+/** Whether a job that was found holds its name. One that waits to be dead-lettered does not. */
+function hasName({ offset, state }: PlacedJob['job']): boolean {
+  return offset !== NO_JOB && state !== JOB_STATES.failed
 }
 
-export async function awaitNewest<R>(calls: readonly NamedCall[], results: JobResults): Promise<R> {
-  const { attempted, layout, options } = calls[0]!
-  const job = await getNewest(calls)
-  if (job !== null) return results.wait<R>(job, { signal: options.signal })
-  if (layout.hasOutcomes)
-    throw new JobError(attempted, 'unknown', 'no job has that name, or its outcome has expired')
-  throw new ClientError(
-    'CLIENT_BAD_ARGUMENT',
-    `${attempted}: it stores no outcomes. Pass outcomes: true to client.jobs`,
-  )
+/** Withholds a job for this time from now on. A failure is ignored, because the earlier hold then ends by itself. */
+function hold({ call }: Holder, holdMs: number): Promise<unknown> {
+  return findByName(call, { holdMs }).catch(() => undefined)
 }
 
-/** Cancels the name's job at each priority. A failure at one of them is thrown after the others have responded. */
-export async function cancelAll(calls: readonly NamedCall[]): Promise<boolean> {
-  const cancellations = calls.map((call) => cancelNamedJob(call))
-  await Promise.allSettled(cancellations)
-  return (await Promise.all(cancellations)).includes(true)
+/** @returns The function that ends the renewals. */
+function renewHolds({ requests }: NamedCall, holders: () => readonly Holder[]): () => void {
+  const { clock } = requests.cluster.ports
+  const renew = (): void => {
+    for (const holder of holders()) void hold(holder, HOLD.durationMs)
+    cancel = clock.after(HOLD.renewalMs, renew)
+  }
+  let cancel = clock.after(HOLD.renewalMs, renew)
+  return () => cancel()
 }

@@ -47,6 +47,8 @@ export interface SetupCall {
 export interface Setup {
   readonly layout: QueueLayout
   readonly isMillrace: boolean
+  /** Whether the queue has `orderByKey`. The given setting counts if the stored ones may not be read. */
+  readonly ordersByKey: boolean
   /** The check of added priorities, if it continues in the background. Never rejects. */
   readonly recheck?: Promise<unknown>
 }
@@ -67,6 +69,7 @@ export async function setUpQueue(call: SetupCall, warns: boolean, hasWaited = fa
   // Only Millrace has the setting `delays`, so most setups need not ask.
   const broker = {
     isMillrace: stored?.delays !== undefined || (await askIfMillrace(call)),
+    ordersByKey: given.orderByKey === true || stored?.orderByKey === true,
   }
   if (!broker.isMillrace) warnOfUnsupported(call, stored)
   if (partitions === undefined) return { ...broker, layout: assumed }

@@ -46,6 +46,7 @@ export function splitBatch(
     half.duplicateChecks = batch.duplicateChecks
     half.keys = batch.keys
     half.partitionCount = batch.partitionCount
+    half.onePriorityQueue = batch.onePriorityQueue
     if (batch.expectedOffset !== NO_CONDITION) half.expectedOffset = batch.expectedOffset + firstIndex
   }
   batch.moveWaiters(head, tail, places)

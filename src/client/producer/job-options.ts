@@ -20,7 +20,7 @@ export const NAMING = Symbol('naming')
 
 export interface NamedWriteOptions extends WriteOptions {
   readonly [NAMING]?: { readonly name: Uint8Array; readonly isReplacement: boolean } & Partial<
-    Pick<JobOptions, 'checksCount'>
+    Pick<JobOptions, 'checksCount' | 'onePriorityQueue'>
   >
 }
 
@@ -29,6 +29,8 @@ export interface JobOptions {
   readonly checks: number
   /** Whether the leader must refuse the record, with a `KeyConflictError`, if its partition was chosen by an outdated partition count. */
   readonly checksCount: boolean
+  /** A queue for which the leader must refuse the record if it has several priorities, or ''. */
+  readonly onePriorityQueue: string
   readonly id: Uint8Array | null
   readonly headers: readonly RecordHeader[]
 }
@@ -41,6 +43,7 @@ export function jobOptionsOf(
   if (text === undefined && notBefore === undefined && naming === undefined) return null
   const checks = naming === undefined ? 0 : CHECKS_NAME
   const checksCount = naming?.checksCount === true
+  const onePriorityQueue = naming?.onePriorityQueue ?? ''
   const headers: RecordHeader[] = naming === undefined ? [] : [{ key: JOB_NAME_HEADER, value: naming.name }]
   if (naming?.isReplacement === true) headers.push({ key: JOB_REPLACES_HEADER, value: null })
   if (notBefore !== undefined) {
@@ -48,7 +51,7 @@ export function jobOptionsOf(
     if (timeMs instanceof ClientError) return timeMs
     headers.push({ key: NOT_BEFORE_HEADER, value: encoder.encode(String(timeMs)) })
   }
-  if (text === undefined) return { checks, checksCount, id: null, headers }
+  if (text === undefined) return { checks, checksCount, onePriorityQueue, id: null, headers }
   const id = encodeWellFormed(text)
   if (id.length === 0 || id.length > ID_BYTES_MAX)
     return invalid(`id: ${show(text)}, expected text of 1 to ${ID_BYTES_MAX} bytes`)
@@ -59,6 +62,7 @@ export function jobOptionsOf(
   return {
     checks: checks | CHECKS_ID,
     checksCount,
+    onePriorityQueue,
     id,
     headers: [...headers, { key: DEDUPLICATION_ID_HEADER, value: id }],
   }

@@ -152,8 +152,8 @@ function topicDataOf({ name, topicId, sent }: TopicBatches): TopicData {
 }
 
 function partitionDataOf({ batch }: SentBatch): TopicData['partitionData'][number] {
-  const { partition, bytes, requiredChecks, partitionCount } = batch
-  return { index: partition, records: bytes!, requiredChecks, partitionCount }
+  const { partition, bytes, requiredChecks, partitionCount, onePriorityQueue } = batch
+  return { index: partition, records: bytes!, requiredChecks, partitionCount, onePriorityQueue }
 }
 
 function isAbout(told: TopicAnswer, topic: TopicBatches): boolean {

@@ -129,6 +129,8 @@ export class ProducerBatch {
    * @internal
    */
   partitionCount = 0
+  /** As in the `JobOptions` of each of its records. @internal */
+  onePriorityQueue = ''
   /** `CHECKS_ID` if each of its records was sent with an `id`, and `CHECKS_NAME` if each has a name. @internal */
   duplicateChecks = 0
   /** Whether the batch holds a conditional `sendAll`, and so must not be split. */

@@ -117,6 +117,7 @@ export function mayJoin(
   if (conditions === null) return batch.requiredChecks === 0
   if (conditions.isAtomic || conditions.token !== batch.token) return false
   if (batch.duplicateChecks !== (conditions.job?.checks ?? 0)) return false
+  if (batch.onePriorityQueue !== (conditions.job?.onePriorityQueue ?? '')) return false
   // Limit the record count, so that one response can name all duplicates.
   if (batch.duplicateChecks !== 0) return batch.recordCount < RECORD_ERRORS_MAX
   if (conditions.keyUnchangedSince !== NO_CONDITION)
@@ -137,6 +138,7 @@ export function enterBatch(
     batch.token = conditions.token
     batch.isAtomic = conditions.isAtomic
     batch.duplicateChecks = conditions.job?.checks ?? 0
+    batch.onePriorityQueue = conditions.job?.onePriorityQueue ?? ''
   }
   if (conditions.isAtomic) conditions.batch = batch
   if (conditions.keyUnchangedSince !== NO_CONDITION) {

@@ -41,6 +41,7 @@ export const ProduceRequest = message(
             records: records({ nullable: '0+' }),
             requiredChecks: int8({ versions: '9+', tag: OWN_TAG_FIRST }), // Millrace extension: see records/append-conditions.ts
             partitionCount: int32({ versions: '9+', tag: OWN_TAG_FIRST + 1, ignorable: true }), // Millrace extension: the partition count that the producer used to place new keys
+            onePriorityQueue: string({ versions: '9+', tag: OWN_TAG_FIRST + 2, ignorable: true }), // Millrace extension: refuses the batch's named jobs if this queue has several priorities
           }),
         ),
       }),

@@ -88,7 +88,14 @@ export const ChangeJobsResponse = message('ChangeJobsResponse', VERSION_0, {
 /** FindJobs: looks up unfinished jobs by name or offset. Needs `millrace.version` 8. */
 export const FindJobsRequest = message('FindJobsRequest', VERSION_0, {
   ...queuePartition,
-  queries: array(struct({ name: bytes(), offset: int64() })), // a query with an empty name finds the job by offset
+  queries: array(
+    struct({
+      name: bytes(), // a query with an empty name finds the job by offset
+      offset: int64(),
+      findsReplaced: bool({ tag: OWN_TAG_FIRST }), // limits `pendingOffset` to the replaced jobs of the name
+      holdMs: int32({ tag: OWN_TAG_FIRST + 1 }), // if positive, the name's job does not start for this time, at most a minute; it replaces an earlier hold
+    }),
+  ),
   countsNames: bool({ tag: OWN_TAG_FIRST }), // asks for `nameCount`
   awaitsOutcomes: bool({ tag: OWN_TAG_FIRST + 1 }), // if a query finds no job or a failed one, respond once the outcomes of cancelled jobs are written
   watchId: uuid({ tag: OWN_TAG_FIRST + 2 }), // adds the jobs that are found to this watch of AwaitJobs
@@ -116,6 +123,7 @@ export const FindJobsResponse = message('FindJobsResponse', VERSION_0, {
   nameCount: int32({ tag: OWN_TAG_FIRST }), // the partition's unfinished jobs that have a name, if `countsNames` was set
   partitionCount: int32({ tag: OWN_TAG_FIRST + 1 }), // of the topic, so that a client notices when names have moved
   brokerId: int32({ tag: OWN_TAG_FIRST + 2, fallback: -1 }), // the broker that has the watch
+  priorities: array(string(), { tag: OWN_TAG_FIRST + 3 }), // those of the queue that have a topic, so that a client notices an added one
 })
 
 /** AwaitJobs: waits for the notices of a watch, which is a client's set of awaited jobs on one broker. */

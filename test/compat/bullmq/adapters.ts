@@ -128,7 +128,6 @@ export function onMillrace(client: Client, name: string, settings: AppSettings):
       retryJitterPercent: 100 * jitter,
       partitions: 1,
       priorities: PRIORITIES,
-      nameScope: 'queue',
       outcomes: true,
     })
     onTestFinished(() => handle.close())

@@ -15,7 +15,7 @@ export const INVARIANTS: readonly string[] = [
   ...numbered('O', 1, 9),
   ...numbered('MR', 1, 11),
   'W1',
-  ...numbered('J', 1, 14), // docs/development/jobs-design.md
+  ...numbered('J', 1, 16), // docs/development/jobs-design.md
   ...numbered('HG', 1, 3),
   ...numbered('A', 1, 6),
   ...numbered('B', 1, 8),

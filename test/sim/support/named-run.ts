@@ -17,6 +17,7 @@ import {
   work,
 } from '../../support/job-workload.mjs'
 import { lockChecks } from './named-history.ts'
+import { findQueueNameViolations, QueueNameCallers } from './queue-name-model.ts'
 import { OFFSETS_TOPIC, wallMs } from './raw-share.ts'
 import { SESSION_MS, SETTINGS } from './sim-cluster.ts'
 
@@ -43,7 +44,7 @@ const FAULTS = [
 const WORKER_FAULTS = ['crash', 'pause', 'pause', 'isolate', 'isolate']
 
 /** @returns The violated invariants, and the history. */
-export async function runNamedJobs(seed: number) {
+export async function runNamedJobs(seed: number, nameScope: 'priority' | 'queue') {
   const random = new Prng(seed, 'named run')
   const cluster = new SimCluster({
     seed,
@@ -54,12 +55,17 @@ export async function runNamedJobs(seed: number) {
   const run = new Run(cluster, random)
   const operator = run.client('operator')
   const admin = operator.admin()
-  await cluster.run(admin.createQueue('q', { ...QUEUE, retryBackoffMs: random.pick([0, 200]) }))
+  const settings = { ...QUEUE, retryBackoffMs: random.pick([0, 200]) }
+  const handles = run.apps.map((machine) => run.client(machine).jobs('q', { nameScope }))
+  if (nameScope === 'queue') {
+    await cluster.run(admin.createQueue('q', { ...settings, priorities: undefined }))
+    await cluster.run(handles[0].counts())
+  }
+  await cluster.run(admin.createQueue('q', settings))
   const spy = run.watchLocks()
   try {
-    const callers = new Callers(run.world)
+    const callers = new (nameScope === 'queue' ? QueueNameCallers : Callers)(run.world)
     for (let index = 0; index < WORKER_COUNT; index++) run.startWorker(index)
-    const handles = run.apps.map((machine) => run.client(machine).jobs('q'))
     for (const jobs of handles) void callers.use(jobs)
     await cluster.run(
       Promise.all([run.failBrokers(callers, handles[0]), run.failWorkers(callers, handles[1])]),
@@ -70,12 +76,15 @@ export async function runNamedJobs(seed: number) {
     const isDrained = await drain(cluster, admin)
     callers.followAll()
     await cluster.pass(RESULT_MS)
-    await cluster.run(callers.getAll(operator.jobs('q')))
+    await cluster.run(callers.getAll(operator.jobs('q', { nameScope })))
     await cluster.run(callers.readTopics(operator))
     const { locks, faults } = run
     const history = { ...callers.history, deliveries: deliveriesOf(run.notes), locks, faults }
     // The spy sees only this checkout.
-    const violations = findViolations(history, millrace === ownPackage ? lockChecks(history) : [])
+    const violations =
+      nameScope === 'queue'
+        ? findQueueNameViolations(history)
+        : findViolations(history, millrace === ownPackage ? lockChecks(history) : [])
     if (!isDrained) violations.push('J8: jobs remain unfinished long after the last fault')
     for (const { error } of cluster.ended) violations.push(`A broker stopped: ${error.stack}`)
     for (const { fields } of cluster.saidSince(0, ['error']))

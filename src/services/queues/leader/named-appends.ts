@@ -8,7 +8,7 @@ import type { AppendNote } from '../../../broker/produce/deduplication-port.ts'
 import type { JobNamesPort } from '../../../broker/produce/job-names-port.ts'
 import type { NodeParts } from '../../../broker/service.ts'
 import type { Clock } from '../../../env/index.ts'
-import { overLimitMessage, type NamedRecord } from '../../../records/job-names.ts'
+import { hasPrioritiesMessage, overLimitMessage, type NamedRecord } from '../../../records/job-names.ts'
 import type { Original } from '../../../records/record-ids.ts'
 import type { Partition } from '../../../replication/partition.ts'
 import type { ShareCoordination } from './share-coordination.ts'
@@ -48,12 +48,18 @@ export class NamedAppends implements JobNamesPort {
     return within(this.#clock, LOAD_WAIT_MS, Promise.all(loading)).then(() => undefined)
   }
 
-  findFailure(partition: Partition, records: readonly NamedRecord[]): ConditionFailure | null {
+  findFailure(
+    partition: Partition,
+    records: readonly NamedRecord[],
+    onePriorityQueue: string,
+  ): ConditionFailure | null {
     const queues = this.#queuesOf(partition).filter(
       (groupId) => this.#absent.get(records)?.has(groupId) !== true,
     )
     if (queues.length === 0)
       return refusal('no queue in its retention.share.groups reads the topic. Run millrace queue create')
+    if (queues.includes(onePriorityQueue) && this.#shares.prioritiesOf(onePriorityQueue).length > 1)
+      return refusal(hasPrioritiesMessage(onePriorityQueue))
     const sources = queues.flatMap((groupId) => this.#findReady(groupId, partition) ?? [])
     // Use NOT_ENOUGH_REPLICAS, because every client retries it.
     if (sources.length < queues.length)

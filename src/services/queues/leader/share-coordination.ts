@@ -13,6 +13,7 @@ import { configsOf, GROUP_RESOURCE } from '../../../metadata/cluster-image.ts'
 import { groupLayers } from '../../../metadata/config-groups.ts'
 import { resolveConfigs } from '../../../metadata/config-resolution.ts'
 import { shareConfigShape, type ShareConfig } from '../../../metadata/config-share.ts'
+import { DEFAULT_PRIORITY, priorityTopic } from '../../../queue-model/queue-topics.ts'
 import type { ConfigEntries } from '../../../metadata/config-table.ts'
 import { errorByCode, type ErrorName } from '../../../protocol/errors.ts'
 import { CodecSet } from '../../../records/compression/codec-set.ts'
@@ -105,6 +106,14 @@ export class ShareCoordination {
       this.#configs.set(entries, config)
     }
     return config
+  }
+
+  /** The priorities of a queue that can hold jobs, because their topics exist. */
+  prioritiesOf(groupId: string): string[] {
+    const { topicsByName } = this.#parts.image()
+    return this.configOf(groupId).priorities.filter(
+      (priority) => priority === DEFAULT_PRIORITY || topicsByName.has(priorityTopic(groupId, priority)),
+    )
   }
 
   /**

@@ -61,16 +61,23 @@ export async function findJobs(source: LookupSource, queries: JobQueries): Promi
   }
   // Look up all names synchronously, so that the name table cannot be dropped in between.
   let replaced: Map<string, number[]> | undefined
-  const found = queries.map(({ name, offset }) => {
+  const found = queries.map(({ name, offset, findsReplaced, holdMs }) => {
     if (!isValidName(name)) return NOT_FOUND
-    const job = describe(names.find(nameText(name)))
+    const entry = names.find(nameText(name))
+    const job = describe(entry)
+    if (holdMs > 0 && (job.state === JOB_STATES.waiting || job.state === JOB_STATES.delayed))
+      names.hold(entry!, holdMs)
     if (offset < 0 || job.offset === offset) return job
     const runningOffset = (replaced ??= names.listReplaced())
       .get(nameText(name))
       ?.find((each) => each >= offset)
-    const pendingOffset = Math.min(runningOffset ?? Infinity, source.findUnreported(offset))
+    const pendingOffset = Math.min(
+      runningOffset ?? Infinity,
+      findsReplaced ? Infinity : source.findUnreported(offset),
+    )
     return pendingOffset === Infinity ? job : { ...job, pendingOffset }
   })
+  if (queries.some(({ holdMs }) => holdMs > 0)) names.applyHolds()
   let slice: Awaited<ReturnType<ReadBatches>> = null
   for (const [index, { name, offset }] of queries.entries()) {
     if (name.length > 0 || offset < 0) continue

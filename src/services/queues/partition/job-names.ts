@@ -7,6 +7,7 @@
  * - A job is cancelled as replaced only once its replacement is committed, and never while it is locked.
  * - A locked job is marked as replaced in the stored state, because a new leader does not read a replacement that was cancelled.
  * - While a replaced job is unfinished, neither it nor its replacement gets a new lock.
+ * - A job gets no lock while it is held for a replacement at another priority (J16).
  */
 import { groupBy } from '../../../base/group-by.ts'
 import { sleep } from '../../../base/wait.ts'
@@ -43,6 +44,8 @@ const RETRY_MS = 1000
  * it ends.
  */
 const WITHHOLD_MS = 2000
+/** The longest hold, in ms. A job waits that long if the client that was replacing it crashes. */
+const HOLD_MS_MAX = 60_000
 
 /** Health notes a partition whose names take this percentage of their memory. */
 export const NOTED_PERCENT = 80
@@ -98,6 +101,8 @@ export class JobNames {
   readonly #replaced = new Map<number, { name: string; dueMs: number; replacementOffset: number }>()
   /** The jobs that are withheld from delivery until a replacement by name is complete: for each offset, when the job's delay ends. */
   readonly #withheld = new Map<number, number>()
+  /** The jobs that a client is replacing at another priority, by offset: their `dueMs`, and when the hold ends, on the wall clock. */
+  readonly #holds = new Map<number, { dueMs: number; untilMs: number }>()
   #bytes = 0
   #sweepAtCount = SWEPT_COUNT_MIN
   #sweptAtMs = -Infinity
@@ -178,6 +183,18 @@ export class JobNames {
     return this.#withheld.has(offset)
   }
 
+  /** Keeps an unfinished job from starting for a time, instead of any earlier hold. Call `applyHolds` in the same turn. */
+  hold({ offset, dueMs }: NamedJob, holdMs: number): void {
+    const untilMs = Math.ceil(this.#ports.clock.wallTimeMs()) + Math.min(holdMs, HOLD_MS_MAX)
+    this.#holds.set(offset, { dueMs, untilMs })
+    this.#release(offset)
+  }
+
+  /** Delays the held jobs that are available, so that a new leader holds them too. */
+  applyHolds(): void {
+    if (this.enforce()) this.#owner.onChange()
+  }
+
   /**
    * Whether the partition may add names. It may use as much memory as remains free in the shared budget, which always leaves some
    * for other partitions.
@@ -209,7 +226,7 @@ export class JobNames {
    * @returns Whether the window has changed.
    */
   enforce(): boolean {
-    if (this.#replaced.size + this.#withheld.size === 0 || !this.#isCurrent()) return false
+    if (this.#replaced.size + this.#withheld.size + this.#holds.size === 0 || !this.#isCurrent()) return false
     const { window, partition } = this.#owner
     const waiting = new Set<number>()
     let hasChanged = false
@@ -224,6 +241,11 @@ export class JobNames {
       hasChanged ||= isCancelled || isMarked
       if (hasEnded || isCancelled) this.#replaced.delete(offset)
       else waiting.add(offset).add(this.#newest.get(name)?.offset ?? offset)
+    }
+    const nowMs = this.#ports.clock.wallTimeMs()
+    for (const [offset, { dueMs, untilMs }] of this.#holds) {
+      if (nowMs < untilMs && window.isUnfinished(offset, dueMs)) waiting.add(offset)
+      else this.#holds.delete(offset)
     }
     return this.#withhold(waiting) || hasChanged
   }
@@ -265,22 +287,27 @@ export class JobNames {
   #withhold(waiting: ReadonlySet<number>): boolean {
     const { window } = this.#owner
     let hasChanged = false
-    for (const [offset, dueMs] of this.#withheld) {
-      if (waiting.has(offset)) continue
-      this.#withheld.delete(offset)
-      // Leave the delay alone if an operator has chosen another time.
-      if (window.ranges.find(offset)?.dueMs !== dueMs) continue
-      window.delayJob(offset, 0)
-      hasChanged = true
-    }
-    const dueMs = Math.ceil(this.#ports.clock.wallTimeMs()) + WITHHOLD_MS
+    for (const offset of this.#withheld.keys())
+      if (!waiting.has(offset) && this.#release(offset)) hasChanged = true
+    const renewalMs = Math.ceil(this.#ports.clock.wallTimeMs()) + WITHHOLD_MS
     for (const offset of waiting) {
       if (findSpan(window.ranges.all, offset)?.state !== RecordState.AVAILABLE) continue
+      const dueMs = this.#holds.get(offset)?.untilMs ?? renewalMs
       window.delayJob(offset, dueMs)
       this.#withheld.set(offset, dueMs)
       hasChanged = true
     }
     return hasChanged
+  }
+
+  /** Ends the delay of a job if it is withheld. @returns Whether the window has changed. */
+  #release(offset: number): boolean {
+    const { window } = this.#owner
+    const dueMs = this.#withheld.get(offset)
+    // Leave the delay alone if an operator has chosen another time.
+    if (!this.#withheld.delete(offset) || window.ranges.find(offset)?.dueMs !== dueMs) return false
+    window.delayJob(offset, 0)
+    return true
   }
 
   #add(name: string, { offset, timestamp, dueMs }: NamedJob, firstOffset: number): void {
@@ -374,6 +401,7 @@ export class JobNames {
     this.#newest.clear()
     this.#replaced.clear()
     this.#withheld.clear()
+    this.#holds.clear()
     this.#charge(-this.#bytes)
   }
 

@@ -176,7 +176,8 @@ async function findAndConfirm(
     return responseOf({ error: 'OFFSET_NOT_AVAILABLE', message })
   }
   const partitionCount = image().topicsByName.get(request.topicName)?.partitions.length ?? 0
-  return { ...responseOf(SUCCESS), found, nameCount, partitionCount, brokerId: isWatch ? config.nodeId : -1 }
+  const [brokerId, priorities] = [isWatch ? config.nodeId : -1, shares.prioritiesOf(request.groupId)]
+  return { ...responseOf(SUCCESS), found, nameCount, partitionCount, brokerId, priorities }
 }
 
 async function handleCancelJob(

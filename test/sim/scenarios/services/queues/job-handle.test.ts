@@ -196,11 +196,9 @@ describe('the setup', () => {
   )
 })
 
-describe("nameScope: 'queue'", () => {
-  const SCOPE = { nameScope: 'queue' }
-
+describe('names across priorities', () => {
   it('keeps, finds, awaits and cancels a job at another priority', async () => {
-    const { run, jobs, work } = await start(SCOPE, { brokers: 3 })
+    const { run, jobs, work } = await start({}, { brokers: 3 })
     const adds = ['low', 'high'].map((priority) => jobs.add(priority, { name: 'n', priority }))
     expect((await run(Promise.all(adds)))[1]).toMatchObject({ duplicate: true, priority: 'low' })
     expect(await run(jobs.get('n', { withValue: true }))).toMatchObject({ priority: 'low', value: 'low' })
@@ -211,7 +209,7 @@ describe("nameScope: 'queue'", () => {
   })
 
   it('keeps the order of adds, and finishes them at close', async () => {
-    const { run, jobs, open } = await start({ ...SCOPE, partitions: 1 }, { brokers: 3 })
+    const { run, jobs, open } = await start({ partitions: 1 }, { brokers: 3 })
     const names = ['a', 'b', 'a', 'c', 'd']
     const adds = names.map((name, index) => jobs.add(index, { name, ifExists: 'replace' }))
     await run(Promise.all([jobs.close(), ...adds]))
@@ -219,7 +217,7 @@ describe("nameScope: 'queue'", () => {
   })
 
   it('moves a waiting job, and lets a replacement wait for a running one', async () => {
-    const { world, run, jobs, work } = await start(SCOPE)
+    const { world, run, jobs, work } = await start()
     const replace = (priority) => run(jobs.add(priority, { name: 'n', priority, ifExists: 'replace' }))
     await replace('low')
     expect((await replace('high')).priority).toBe('high')
@@ -236,7 +234,7 @@ describe("nameScope: 'queue'", () => {
   })
 
   it('loses no job when processes replace a name at the same time', async () => {
-    const { run, jobs, open } = await start(SCOPE, { brokers: 3 })
+    const { run, jobs, open } = await start({}, { brokers: 3 })
     const handles = [jobs, open(), open()]
     await run(Promise.all(handles.map((handle) => handle.counts())))
     for (let round = 0; round < 10; round++) {
@@ -245,14 +243,6 @@ describe("nameScope: 'queue'", () => {
       await run(Promise.all(handles.map(replace)))
       expect(new Set((await run(jobs.list())).map(({ value }) => value))).toEqual(new Set([round]))
     }
-  })
-
-  it('follows a priority that another process adds', async () => {
-    const { world, run, jobs, open } = await start(SCOPE)
-    await run(jobs.counts())
-    await run(open({ priorities: ['top', 'normal'] }).add(1, { name: 'n', priority: 'top' }))
-    await world.pass(1500)
-    expect(await run(jobs.get('n'))).toMatchObject({ priority: 'top' })
   })
 })
 
