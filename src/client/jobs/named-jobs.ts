@@ -1,5 +1,5 @@
 /** Describes or cancels the job that has a name. Control plane. */
-import type { ResponseOf } from '../../protocol/apis.ts'
+import { groupBy } from '../../base/group-by.ts'
 import { JOB_STATES, NO_JOB } from '../../protocol/messages/queue-jobs.ts'
 import { isOlderJob, outcomeKey, type StoredOutcome } from '../../records/job-outcomes.ts'
 import { cancelJob, cancelJobs } from '../admin/admin-jobs.ts'
@@ -29,10 +29,8 @@ export interface PlacedJob extends TopicPartition {
   readonly job: FoundJob
 }
 
-type Found = Pick<ResponseOf<'FindJobs'>, 'partitionCount' | 'priorities'> & Pick<PlacedJob, 'job'>
-type Extras = Pick<JobQuery, 'findsReplaced' | 'holdMs'> & { readonly awaitsOutcomes?: boolean }
-
-const lookups = new JobBatches<JobQuery, Found>()
+const byName = new JobBatches<JobQuery, PlacedJob>()
+const byOffset = new JobBatches<JobQuery, FoundJob>()
 const cancellations = new JobBatches<number, null>()
 
 export async function getJob<R>(call: NamedCall): Promise<JobStatus<R> | null> {
@@ -100,27 +98,65 @@ export async function cancelNamedJob(call: NamedCall): Promise<boolean> {
 }
 
 /** Finds the unfinished job with a name. The name is the job's record key, so it determines the partition. */
-export async function findByName(call: NamedCall, extras: Extras = {}, knownCount = 1): Promise<PlacedJob> {
-  const { requests, options, layout, priority, bytes } = call
-  const { awaitsOutcomes = false, findsReplaced = false, holdMs = 0 } = extras
-  const topic = topicOfPriority(layout, priority)
-  const countOf = (): number => requests.cluster.findTopic(topic)?.partitions.length ?? 0
-  if (countOf() < knownCount) await requests.discover([{ topic, partition: knownCount - 1 }], options)
-  const partitionCount = Math.max(knownCount, countOf())
-  const partition = keyPartitioner(topic, bytes, partitionCount) ?? 0
-  const query = { name: bytes, offset: findsReplaced ? 0 : NO_JOB, findsReplaced, holdMs }
-  const found = await findInBatch(call, { topic, partition }, query, awaitsOutcomes)
-  call.onPriorities?.(found.priorities)
-  if (found.partitionCount > partitionCount) return findByName(call, extras, found.partitionCount)
-  return { topic, partition, job: found.job }
+export async function findByName(
+  call: NamedCall,
+  { awaitsOutcomes = false, holdMs = 0 } = {},
+): Promise<PlacedJob> {
+  const topic = topicOfPriority(call.layout, call.priority)
+  await call.requests.discover([{ topic, partition: 0 }], call.options)
+  const key = `${call.layout.groupId} ${topic} ${guessPartition(call)} ${awaitsOutcomes}`
+  return byName.add(call, key, { name: call.bytes, offset: NO_JOB, holdMs }, (lookup, queries) =>
+    findAllByName({ ...call, ...lookup }, queries, awaitsOutcomes),
+  )
 }
 
-/** Whether a job of the name runs, also a replaced one. @param found - The result of `findByName` with `findsReplaced`. */
+/** The partition of a name by the cached metadata. Only such names share a batch, so that an unavailable partition fails no others. */
+export function guessPartition({ requests, layout, priority, bytes }: NamedCall): number {
+  const topic = topicOfPriority(layout, priority)
+  return keyPartitioner(topic, bytes, requests.cluster.findTopic(topic)?.partitions.length || 1) ?? 0
+}
+
+/** Looks up at most `CHANGED_JOBS_MAX` names at the call's priority. */
+export async function findAllByName(
+  call: Omit<NamedCall, 'name' | 'bytes'>,
+  queries: readonly JobQuery[],
+  awaitsOutcomes = false,
+  knownCount = 1,
+): Promise<PlacedJob[]> {
+  const { requests, options, layout, priority } = call
+  const topic = topicOfPriority(layout, priority)
+  await requests.discover([{ topic, partition: knownCount - 1 }], options)
+  const partitionCount = Math.max(knownCount, requests.cluster.findTopic(topic)?.partitions.length ?? 0)
+  const partitionOf = (index: number): number =>
+    keyPartitioner(topic, queries[index]!.name, partitionCount) ?? 0
+  const placed = new Array<PlacedJob>(queries.length)
+  const counts = await Promise.all(
+    Array.from(groupBy([...queries.keys()], partitionOf), async ([partition, indexes]) => {
+      const some = indexes.map((index) => queries[index]!)
+      const response = await findJobs(call, layout.groupId, { topic, partition }, some, { awaitsOutcomes })
+      call.onPriorities?.(response.priorities)
+      for (const [at, index] of indexes.entries())
+        placed[index] = { topic, partition, job: response.found[at]! }
+      return response.partitionCount
+    }),
+  )
+  const count = counts.reduce((a, b) => Math.max(a, b))
+  return count > partitionCount ? findAllByName(call, queries, awaitsOutcomes, count) : placed
+}
+
+/** Whether a job of the name runs, also a replaced one. @param found - The result of a query with `findsReplaced`. */
 export async function isNameRunning(call: NamedCall, found: PlacedJob): Promise<boolean> {
   const { state, pendingOffset: offset } = found.job
   if (state === JOB_STATES.running || offset === NO_JOB) return state === JOB_STATES.running
   // A replaced job is also pending until its replacement is committed, and a broker of 0.8.0 reports cancelled jobs of any name.
-  const { job } = await findInBatch(call, found, { name: new Uint8Array(), offset }, false)
+  const [{ groupId }, query] = [call.layout, { name: new Uint8Array(), offset }]
+  const key = `${groupId} ${found.topic} ${found.partition}`
+  const job = await byOffset.add(
+    call,
+    key,
+    query,
+    async (lookup, queries) => (await findJobs(lookup, groupId, found, queries)).found,
+  )
   return job.state === JOB_STATES.running
 }
 
@@ -131,20 +167,5 @@ export function cancelFound(call: NamedCall, { topic, partition, job }: PlacedJo
     const jobs = offsets.map((offset) => ({ topic, partition, offset }))
     await cancelJobs(lookup.requests, groupId, jobs, lookup.options)
     return offsets.map(() => null)
-  })
-}
-
-function findInBatch(
-  call: NamedCall,
-  { topic, partition }: TopicPartition,
-  query: JobQuery,
-  awaitsOutcomes: boolean,
-): Promise<Found> {
-  const { groupId } = call.layout
-  const key = `${groupId} ${topic} ${partition} ${awaitsOutcomes}`
-  return lookups.add(call, key, query, async (lookup, queries) => {
-    const response = await findJobs(lookup, groupId, { topic, partition }, queries, { awaitsOutcomes })
-    const { partitionCount, priorities } = response
-    return response.found.map((job) => ({ job, partitionCount, priorities }))
   })
 }

@@ -12,12 +12,16 @@ import { hasPrioritiesMessage } from '../../records/job-names.ts'
 import { abortable } from '../abortable-waits.ts'
 import { ClientError } from '../client-error.ts'
 import type { Delivery } from '../producer/producer-options.ts'
+import { JobBatches } from './job-batches.ts'
+import type { JobQuery } from './job-lookups.ts'
 import type { JobStatus } from './jobs-types.ts'
 import {
   cancelFound,
   cancelNamedJob,
+  findAllByName,
   findByName,
   getJob,
+  guessPartition,
   isNameRunning,
   type NamedCall,
   type PlacedJob,
@@ -62,6 +66,7 @@ export class QueueNames {
   readonly #spansPriorities: boolean
   /** The priorities to search, each with a layout that has it. Leaders report those that other processes add. */
   readonly #searched = new Map<string, QueueLayout>()
+  readonly #lookups = new JobBatches<NamedCall, Holder[]>()
   /** Whether the last leader that responded did not report the priorities, as in 0.8.0. */
   #lacksReports = false
   /** The last unsettled add of each name, so that one handle does not race with itself. */
@@ -168,23 +173,54 @@ export class QueueNames {
     }
   }
 
-  /** Searches the other priorities. The leader of the add's own priority checks the name itself, if the job is sent there. */
-  async #findHolders(call: NamedCall, isReplacement: boolean): Promise<Holder[]> {
-    const find = async (each: NamedCall): Promise<Holder | null> => {
-      const holdMs = isReplacement ? HOLD.durationMs : 0
-      const found = await findByName(each, { findsReplaced: true, holdMs })
-      const isFree = !hasName(found.job)
-      if (isFree && found.job.pendingOffset === NO_JOB) return null
-      const isRunning = await isNameRunning(each, found)
-      return isFree && !isRunning ? null : { ...found, call: each, isRunning }
+  /** Adds share the whole search, and not only its requests, because the steps for each name and priority cost more than its send. */
+  #findHolders(call: NamedCall, isReplacement: boolean): Promise<Holder[]> {
+    const key = `${call.priority} ${guessPartition(call)} ${isReplacement}`
+    return this.#lookups.add(call, key, call, (lookup, calls) =>
+      this.#findAllHolders({ ...call, ...lookup }, calls, isReplacement),
+    )
+  }
+
+  /** Searches the other priorities. The leader of the adds' own priority checks a name itself, if the job is sent there. */
+  async #findAllHolders(
+    call: NamedCall,
+    calls: readonly NamedCall[],
+    isReplacement: boolean,
+  ): Promise<Holder[][]> {
+    const holders = calls.map((): Holder[] => [])
+    const holdMs = isReplacement ? HOLD.durationMs : 0
+    const queries = calls.map(({ bytes }): JobQuery => ({
+      name: bytes,
+      offset: 0,
+      findsReplaced: true,
+      holdMs,
+    }))
+    const find = async (each: NamedCall, indexes = [...calls.keys()]): Promise<null> => {
+      const { layout, priority } = each
+      const placed = await findAllByName(
+        each,
+        indexes.map((index) => queries[index]!),
+      )
+      const check = async (found: PlacedJob, index: number): Promise<void> => {
+        const isRunning = await isNameRunning(each, found)
+        if (isRunning || hasName(found.job))
+          holders[index]!.push({ ...found, call: { ...calls[index]!, layout, priority }, isRunning })
+      }
+      const checks: Promise<void>[] = []
+      for (const [at, found] of placed.entries())
+        if (hasName(found.job) || found.job.pendingOffset !== NO_JOB) checks.push(check(found, indexes[at]!))
+      await Promise.all(checks)
+      return null
     }
     try {
       // Only a leader can tell the priorities, so ask the own one if no other is known.
       const searchesOwn = this.#searched.size === 1
-      const holders = await this.#search(call, find, searchesOwn)
-      if (searchesOwn || !isReplacement || !holders.some(({ isRunning }) => isRunning)) return holders
-      const own = await find(call)
-      return own === null ? holders : [own, ...holders]
+      await this.#search(call, find, searchesOwn)
+      const diverted = [...calls.keys()].filter((index) => holders[index]!.some(({ isRunning }) => isRunning))
+      if (isReplacement && !searchesOwn && diverted.length > 0) await find(call, diverted)
+      // Processes must agree on one of several holders, whichever leader has responded first.
+      for (const some of holders) some.sort((a, b) => (a.topic < b.topic ? -1 : 1))
+      return holders
     } catch (error) {
       if (!(error instanceof ClientError) || !error.code.endsWith('_AUTHORIZATION_FAILED')) throw error
       throw new ClientError(

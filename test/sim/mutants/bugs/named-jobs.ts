@@ -295,7 +295,7 @@ export const NAMED_JOB_BUGS: readonly PlantedBug[] = [
   {
     id: 'added-priority-unreported',
     file: 'src/client/jobs/named-jobs.ts',
-    find: 'call.onPriorities?.(found.priorities)',
+    find: 'call.onPriorities?.(response.priorities)',
     replace: '',
     what: 'a handle searches only the priorities of its setup',
     breaks: ['J15'],
