@@ -4,7 +4,7 @@
  *
  * Invariant: a call's request is sent after the call began, so its result is as recent as that of a request of its own.
  */
-import { CHANGED_JOBS_MAX } from '../../protocol/messages/queue-jobs.ts'
+import { FOUND_NAMES_MAX } from '../../protocol/messages/queue-jobs.ts'
 import { abortable } from '../abortable-waits.ts'
 import type { AdminRequests } from '../admin/admin-requests.ts'
 import { ClientError } from '../client-error.ts'
@@ -56,7 +56,7 @@ async function drain<Item, Result>(
   onEmpty: () => void,
 ): Promise<void> {
   while (line.length > 0) {
-    const batch = line.splice(0, CHANGED_JOBS_MAX).filter(({ call }) => call.options.signal?.aborted !== true)
+    const batch = line.splice(0, FOUND_NAMES_MAX).filter(({ call }) => call.options.signal?.aborted !== true)
     if (batch.length === 0) continue
     const { call, deadlineMs } = batch[0]!
     const { requests, attempted } = call

@@ -1,11 +1,12 @@
 /** The requests that find single jobs, at the leaders of their partitions and of the outcome topic. Control plane. */
 import type { RequestInputOf, RequestOf, ResponseOf } from '../../protocol/apis.ts'
+import { CHANGED_JOBS_MAX } from '../../protocol/messages/queue-jobs.ts'
 import { outcomeTopic } from '../../queue-model/queue-topics.ts'
 import { OUTCOME_PARTITION, parseOutcome, type StoredOutcome } from '../../records/job-outcomes.ts'
 import type { AdminRequests } from '../admin/admin-requests.ts'
 import type { AdminOptions } from '../admin/admin-types.ts'
 import { callLeader } from '../admin/leader-call.ts'
-import { brokerError } from '../client-error.ts'
+import { brokerError, ClientError } from '../client-error.ts'
 import type { TopicPartition } from '../cluster/topic-info.ts'
 
 export type FoundJob = ResponseOf<'FindJobs'>['found'][number]
@@ -27,20 +28,34 @@ export interface FoundOutcome {
 }
 
 /** @returns In `found`, for each query, its unfinished job or the offset `NO_JOB`. */
-export function findJobs(
-  { requests, attempted, options }: Lookup,
+export async function findJobs(
+  lookup: Lookup,
   groupId: string,
   { topic, partition }: TopicPartition,
   queries: readonly JobQuery[],
   extras: Partial<Pick<RequestOf<'FindJobs'>, 'awaitsOutcomes' | 'watchId' | 'watchLabel'>> = {},
 ): Promise<Pick<ResponseOf<'FindJobs'>, 'found' | 'partitionCount' | 'brokerId' | 'priorities'>> {
-  return callLeader(requests, { topic, partition }, attempted, options, async (link, timeoutMs) => {
-    const request = { groupId, topicName: topic, partition, queries, ...extras }
-    const response = await link.request('FindJobs', request, { signal: options.signal, timeoutMs })
-    if (response.errorCode !== 0)
-      throw brokerError(attempted, response.errorCode, response.errorMessage, { topic, partition })
-    return response
-  })
+  const { requests, attempted, options } = lookup
+  try {
+    return await callLeader(requests, { topic, partition }, attempted, options, async (link, timeoutMs) => {
+      const request = { groupId, topicName: topic, partition, queries, ...extras }
+      const response = await link.request('FindJobs', request, { signal: options.signal, timeoutMs })
+      if (response.errorCode !== 0)
+        throw brokerError(attempted, response.errorCode, response.errorMessage, { topic, partition })
+      return response
+    })
+  } catch (error) {
+    const isRefused = error instanceof ClientError && error.code === 'INVALID_REQUEST'
+    if (!isRefused || queries.length <= CHANGED_JOBS_MAX) throw error
+    // The leader takes fewer queries by offset, and in 0.8.0 fewer of any kind.
+    const parts = await Promise.all(
+      Array.from({ length: Math.ceil(queries.length / CHANGED_JOBS_MAX) }, (_, index) => {
+        const some = queries.slice(index * CHANGED_JOBS_MAX, (index + 1) * CHANGED_JOBS_MAX)
+        return findJobs(lookup, groupId, { topic, partition }, some, extras)
+      }),
+    )
+    return { ...parts.at(-1)!, found: parts.flatMap(({ found }) => found) }
+  }
 }
 
 /** Looks up the newest outcome for a key. All jobs of one name share a key, so the caller must check the result's offset and timestamp. */

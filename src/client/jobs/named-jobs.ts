@@ -116,7 +116,7 @@ export function guessPartition({ requests, layout, priority, bytes }: NamedCall)
   return keyPartitioner(topic, bytes, requests.cluster.findTopic(topic)?.partitions.length || 1) ?? 0
 }
 
-/** Looks up at most `CHANGED_JOBS_MAX` names at the call's priority. */
+/** Looks up names at the call's priority. */
 export async function findAllByName(
   call: Omit<NamedCall, 'name' | 'bytes'>,
   queries: readonly JobQuery[],

@@ -14,6 +14,7 @@ import type { RequestOf, ResponseInputOf } from '../../../protocol/apis.ts'
 import { errorCode } from '../../../protocol/errors.ts'
 import {
   CHANGED_JOBS_MAX,
+  FOUND_NAMES_MAX,
   JOB_ACTIONS,
   JOB_STATES,
   LISTED_JOBS_MAX,
@@ -35,6 +36,8 @@ type Response = ResponseInputOf<'ListJobs'> & ResponseInputOf<'FindJobs'> & Resp
 const ALL_STATES = Object.values<number>(JOB_STATES).reduce((all, bit) => all | bit)
 /** The estimated memory of one ListJobs page. */
 const LIST_WORK_BYTES = 524_288
+/** The estimated memory of the largest FindJobs response. */
+const FIND_WORK_BYTES = 200 * FOUND_NAMES_MAX
 const EMPTY = { jobs: [], found: [], results: [] }
 const RETRY: ShareFailure = { error: 'NOT_LEADER_OR_FOLLOWER', message: null }
 
@@ -73,7 +76,7 @@ export const jobApis: ApiDeclarations<JobApi, QueueServices> = {
     authorize: ({ access }, request, next) => findDenial(access, request) ?? next(request),
     handle: handleFindJobs,
     pipelining: 'none',
-    limits: { ...BY_STATE, workBytes: () => LIST_WORK_BYTES, retains },
+    limits: { ...BY_STATE, workBytes: () => FIND_WORK_BYTES, retains },
     retryError: 'REQUEST_TIMED_OUT',
     ...READ_ONLY,
     forwarding,
@@ -131,8 +134,9 @@ export async function handleFindJobs(
   services: QueueServices,
   request: RequestOf<'FindJobs'>,
 ): Promise<Response> {
-  if (request.queries.length > CHANGED_JOBS_MAX) {
-    const message = `Cannot find the jobs: expected up to ${CHANGED_JOBS_MAX} queries`
+  const countMax = request.queries.every(({ name }) => name.length > 0) ? FOUND_NAMES_MAX : CHANGED_JOBS_MAX
+  if (request.queries.length > countMax) {
+    const message = `Cannot find the jobs: expected up to ${countMax} queries`
     return responseOf({ error: 'INVALID_REQUEST', message })
   }
   return withPartition(services, request, (source) => findAndConfirm(services, request, source), false)

@@ -37,7 +37,7 @@ async function start(settings = PRIORITIES, options = {}) {
 function interceptRequests(intercept) {
   const { request } = BrokerLink.prototype
   vi.spyOn(BrokerLink.prototype, 'request').mockImplementation(function (api, body, options) {
-    return intercept(api, () => request.call(this, api, body, options))
+    return intercept(api, () => request.call(this, api, body, options), body)
   })
 }
 
@@ -181,12 +181,12 @@ describe('the requests for names', () => {
     const { run, jobs } = await start()
     const seen = countRequests('FindJobs', 'ChangeJobs', 'CancelJob')
     await run(burst((name) => jobs.add(0, named('low', 'keep', name))))
-    expect(seen.splice(0)).toHaveLength(4)
+    expect(seen.splice(0)).toHaveLength(2)
     await run(burst((name) => jobs.add(1, named('high', 'replace', name))))
     expect(seen.splice(0).length).toBeLessThan(40)
     const found = await run(burst((name) => jobs.get(name)))
     expect([seen.length, found.map(({ priority, offset }) => `${priority} ${offset}`)]).toEqual([
-      6,
+      3,
       found.map((_, index) => `high ${index}`),
     ])
   })
@@ -195,7 +195,15 @@ describe('the requests for names', () => {
     const { run, jobs, list } = await start()
     const seen = countRequests('FindJobs')
     await run(burst((_, index) => jobs.add(index, named('low', 'replace', `n${Math.floor(index / 750)}`))))
-    expect([seen.length, await list()]).toEqual([4, ['749 low', '1499 low']])
+    expect([seen.length, await list()]).toEqual([2, ['749 low', '1499 low']])
+  })
+
+  it('are split for a leader that takes 1,000 at a time, as in 0.8.0', async () => {
+    const { run, jobs } = await start()
+    interceptRequests(async (_, send, { queries }) => (queries?.length > 1000 ? { errorCode: 42 } : send()))
+    await run(burst((name) => jobs.add(0, named('low', 'keep', name))))
+    const again = await run(burst((name) => jobs.add(1, named('high', 'keep', name))))
+    expect(again).toMatchObject(again.map((_, offset) => ({ duplicate: true, priority: 'low', offset })))
   })
 
   it('are not made by a queue with one priority', async () => {
