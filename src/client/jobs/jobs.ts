@@ -95,6 +95,9 @@ const NAMED_JOB_OPTIONS = { priority: true, ...CALL_OPTIONS } as const satisfies
 /** How often a named job is sent again after partitions were added, and the step by which the pause before that grows. */
 const REROUTES = { countMax: 10, pauseMs: 100 }
 
+/** How long `add` retries a lookup or a cancellation of a name, in ms. It outlasts the same outages as the send does by default. */
+const NAME_TIMEOUT_MS = 120_000
+
 /** What a handle needs from its client. */
 export interface JobsHost {
   readonly cluster: Cluster
@@ -502,7 +505,7 @@ export class Jobs<V = unknown, R = unknown> {
             {
               requests: this.#requests,
               attempted,
-              options: { signal },
+              options: { signal, timeoutMs: NAME_TIMEOUT_MS },
               layout,
               priority,
               name: name!,

@@ -108,6 +108,27 @@ it('counts jobs only for a user who may describe all priorities', async () => {
   expect((await jobs.counts()).waiting).toBe(1)
 })
 
+it('tells a sender that may only write how to add a name to a queue with priorities', async () => {
+  await using broker = await startBroker({ secure: true })
+  await using owner = broker.client({ logger: silentLogger })
+  const admin = owner.admin()
+  await admin.setUser('app', { password: 'a password' })
+  await admin.createQueue('mail')
+  await admin.createAcls([
+    { principal: 'User:app', operation: 'WRITE', resourceType: 'TOPIC', resourceName: 'mail' },
+  ])
+  const sasl = { mechanism: 'SCRAM-SHA-256', username: 'app', password: 'a password' }
+  await using client = broker.client({ logger: silentLogger, sasl })
+  const jobs = client.jobs('mail')
+  expect((await jobs.add(1, { name: 'a' })).offset).toBe(0)
+
+  await admin.createQueue('mail', { priorities: ['high', 'normal'] })
+  for (const handle of [jobs, client.jobs('mail', { priorities: ['high', 'normal'] })])
+    await expect(handle.add(2, { name: 'b' })).rejects.toThrow("nameScope: 'priority'")
+  expect((await jobs.add(3)).offset).toBe(1)
+  expect((await client.jobs('mail', { nameScope: 'priority' }).add(4, { name: 'b' })).offset).toBe(2)
+})
+
 it('keeps a worker running that may not use an added priority or the outcomes', async () => {
   await using broker = await startBroker({ secure: true })
   await using owner = broker.client({ logger: silentLogger })

@@ -94,6 +94,13 @@ describe('a name', () => {
     expect(await list()).toEqual(Array.from({ length: 30 }, (_, index) => `${30 + index} normal`))
   })
 
+  it('is added after an outage that outlasts the timeout of a request', async () => {
+    const { world, run, jobs } = await start()
+    const adding = jobs.add(1, named('high'))
+    await world.leap(50_000)
+    expect(await run(adding)).toMatchObject({ priority: 'high', offset: 0 })
+  })
+
   it('can be added after a priority was removed with its topic', async () => {
     const { world, run, add } = await start()
     await add(1, named('normal', 'keep', 'other'))
