@@ -10,7 +10,7 @@
 import { JOB_STATES, NO_JOB } from '../../protocol/messages/queue-jobs.ts'
 import { hasPrioritiesMessage } from '../../records/job-names.ts'
 import { abortable } from '../abortable-waits.ts'
-import { ClientError } from '../client-error.ts'
+import { ClientError, toError } from '../client-error.ts'
 import type { Delivery } from '../producer/producer-options.ts'
 import { JobBatches } from './job-batches.ts'
 import type { JobQuery } from './job-lookups.ts'
@@ -117,7 +117,7 @@ export class QueueNames {
       (error: unknown) => {
         const isRefused = error instanceof ClientError && error.code === 'POLICY_VIOLATION'
         const hasPriorities = isRefused && error.message.includes(hasPrioritiesMessage(layout.groupId))
-        const again = hasPriorities ? this.#addInTurn(call, sender) : Promise.reject(error as Error)
+        const again = hasPriorities ? this.#addInTurn(call, sender) : Promise.reject(toError(error))
         return again.finally(() => this.#direct.delete(adding))
       },
     ) as Promise<Added>

@@ -44,9 +44,9 @@ export class QueueNameCallers extends Callers {
   }
 
   async #runLine() {
-    const { random, sleep, wallMs } = this.#world
+    const { random, wallMs } = this.#world
     let [name, dueMs] = [null, 0]
-    await sleep(random.between(1, 300))
+    await this.#world.sleep(random.between(1, 300))
     while (!this.#isStopped) {
       if (name === null) this.#calls.set((name = `n${this.#calls.size}`), [])
       const { jobs, priorities } = random.pick(this.#handles)
@@ -75,7 +75,9 @@ export class QueueNameCallers extends Callers {
       call.endMs = this.#world.nowMs()
       if (call.value === undefined) this.history[`${kind}s`].push(call)
       // Often call just before the job is due, so that it would start in the middle of a replacement.
-      await sleep(Math.max(dueMs - wallMs() - random.between(0, 15), random.pick([0, 0, 50, 400])))
+      await this.#world.sleep(
+        Math.max(dueMs - wallMs() - random.between(0, 15), random.pick([0, 0, 50, 400])),
+      )
     }
   }
 }

@@ -431,8 +431,8 @@ describe('priorities', () => {
     expect(ran.slice(0, 33).filter((priority) => priority === 'urgent')).toHaveLength(30)
   })
 
-  it('keep one name in each priority', async () => {
-    const { world, jobs, add, get } = await start({ settings: { priorities } })
+  it("keep one name in each priority with nameScope: 'priority'", async () => {
+    const { world, jobs, add, get } = await start({ settings: { nameScope: 'priority', priorities } })
     await add(1, { name: 'n' })
     expect((await add(2, { name: 'n', priority: 'low' })).duplicate).toBeUndefined()
     expect(await world.run(jobs.cancel('n', { priority: 'low' }))).toBe(true)
