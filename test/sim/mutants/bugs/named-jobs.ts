@@ -315,8 +315,8 @@ export const NAMED_JOB_BUGS: readonly PlantedBug[] = [
   {
     id: 'replaced-runner-unseen',
     file: 'src/client/jobs/queue-names.ts',
-    find: 'findsReplaced: true',
-    replace: 'findsReplaced: false',
+    find: 'offset: 0,',
+    replace: 'offset: NO_JOB,',
     what: 'a job goes to another priority while a replaced job of its name runs',
     breaks: ['J16'],
     scenarios: [],
