@@ -59,6 +59,7 @@ import type { QueueNames } from './queue-names.ts'
 import type { Setup, SetupAction } from './queue-setup.ts'
 import type { WorkerLayout } from './job-worker.ts'
 import { outcomeStreamOf, topicOfPriority } from './queue-layout.ts'
+import type { RecentSettings } from './recent-settings.ts'
 
 const SETTINGS: Readonly<Record<string, true>> = {
   ...Object.fromEntries(SETTING_NAMES.map((name) => [name, true])),
@@ -101,6 +102,9 @@ const NAMED_JOB_OPTIONS = { priority: true, ...CALL_OPTIONS } as const satisfies
 /** How often a named job is sent again after partitions were added, and the step by which the pause before that grows. */
 const REROUTES = { countMax: 10, pauseMs: 100 }
 
+/** How long `add` retries a lookup or a cancellation of a name, in ms. It outlasts the same outages as the send does by default. */
+const NAME_TIMEOUT_MS = 120_000
+
 /** What a handle needs from its client. */
 export interface JobsHost {
   readonly cluster: Cluster
@@ -117,8 +121,8 @@ interface Prepared extends Setup {
   /** @throws {ClientError} If the queue is seen to lack delays, which the handle could not turn on. */
   readonly checkDelays: () => void
   readonly results: JobResults
-  /** Null unless names are unique in the whole queue. */
-  readonly names: QueueNames | null
+  readonly names: QueueNames
+  readonly recent: RecentSettings
 }
 
 /**
@@ -164,7 +168,7 @@ export class Jobs<V = unknown, R = unknown> {
     checkOptions('the settings of a queue', settings, SETTINGS)
     const {
       value = json<V>(),
-      nameScope = 'priority',
+      nameScope = 'queue',
       lineTimeoutMs,
       deliveryTimeoutMs,
       ...rest
@@ -191,7 +195,8 @@ export class Jobs<V = unknown, R = unknown> {
    * Adds a job. The value is serialized during the call.
    *
    * @returns The job, once all in-sync replicas have stored it.
-   * @throws {ClientError} As `Producer.send`, and on first use as `createQueue`.
+   * @throws {ClientError} As `Producer.send`, and on first use as `createQueue`. In a queue with priorities, a name needs the rights
+   *   of `cancel`, unless `nameScope` is `priority`.
    */
   add(value: V, options: AddJobOptions = {}): Promise<AddedJob<R>> {
     return track(
@@ -209,11 +214,11 @@ export class Jobs<V = unknown, R = unknown> {
    */
   get(name: string, options: GetJobOptions = {}): Promise<JobStatus<R, V> | null> {
     const known = { ...NAMED_JOB_OPTIONS, withValue: true } as const
-    return this.#withName('get', name, options, known, async (calls) => {
+    return this.#withName('get', name, options, known, async (call, { names }) => {
       const withValue = flag('withValue', options.withValue ?? false)
-      const status = await (await loadNames()).getNewest<R>(calls)
+      const status = await names.get<R>(call)
       if (status === null || !withValue) return status as JobStatus<R, V> | null
-      return (await loadContents()).addValue(calls[0]!, status, this.#format.deserialize)
+      return (await loadContents()).addValue(call, status, this.#format.deserialize)
     })
   }
 
@@ -225,8 +230,8 @@ export class Jobs<V = unknown, R = unknown> {
    */
   result(name: string, options: Pick<NamedJobOptions, 'priority' | 'signal'> = {}): Promise<R> {
     const known = { priority: true, signal: true } as const
-    return this.#withName('await', name, options, known, async (calls, { results }) =>
-      (await loadNames()).awaitNewest<R>(calls, results),
+    return this.#withName('await', name, options, known, async (call, { names, results }) =>
+      results.waitForFound<R>(await names.get(call), call),
     )
   }
 
@@ -237,9 +242,7 @@ export class Jobs<V = unknown, R = unknown> {
    * @throws {ClientError} `INVALID_RECORD_STATE` if the job is running; `GROUP_AUTHORIZATION_FAILED` and others.
    */
   cancel(name: string, options: NamedJobOptions = {}): Promise<boolean> {
-    return this.#withName('cancel', name, options, NAMED_JOB_OPTIONS, async (calls) =>
-      (await loadNames()).cancelAll(calls),
-    )
+    return this.#withName('cancel', name, options, NAMED_JOB_OPTIONS, (call, { names }) => names.cancel(call))
   }
 
   /**
@@ -478,7 +481,7 @@ export class Jobs<V = unknown, R = unknown> {
     }
     // Every add awaits the same steps, so that adds reach the producer in the order of their calls.
     const prepared = await limit(this.#prepare('declare'))
-    const { layout, results, names, isMillrace } = prepared
+    const { layout, results, names, recent, isMillrace } = prepared
     if (notBefore !== undefined) prepared.checkDelays()
     record.topic = topicOfPriority(layout, priority)
     if (notBefore !== undefined && !isMillrace)
@@ -486,23 +489,32 @@ export class Jobs<V = unknown, R = unknown> {
         'CLIENT_UNSUPPORTED_BY_BROKER',
         `${attempted} with notBefore: the broker is Apache Kafka or another product without delays, so the job would run at once. Use a Millrace cluster, or add the job when it is due`,
       )
-    const send = (attempt: number): Promise<Delivery> =>
-      producer.send(record, writeOptions).catch(async (error: unknown) => {
+    if (name === null && priority !== DEFAULT_PRIORITY && isMillrace && this.#nameScope === 'queue') {
+      // A job without a key waits too, so that it does not overtake one with a key.
+      const { orderByKey } = await limit(key === null ? recent.last() : recent.read())
+      if (key !== null && orderByKey === true)
+        throw new ClientError(
+          'CLIENT_BAD_ARGUMENT',
+          `${attempted} with a key at priority '${priority}': queue '${this.name}' has orderByKey, which holds only within one priority, so jobs of that key could overlap. Use priority '${DEFAULT_PRIORITY}', or pass nameScope: 'priority' to client.jobs if each key keeps to one priority`,
+        )
+    }
+    const send = (sendOptions: NamedWriteOptions, attempt = 0): Promise<Delivery> =>
+      producer.send(record, sendOptions).catch(async (error: unknown) => {
         if (!(error instanceof KeyConflictError) || attempt === REROUTES.countMax) throw error
         // Partitions were added, so the name belongs to another one now.
         await pause(clock, attempt * REROUTES.pauseMs, attempted, signal)
         await this.#requests.refresh({ signal })
-        return send(attempt + 1)
+        return send(sendOptions, attempt + 1)
       })
     const naming = writeOptions[NAMING]
     const { delivery, priority: chosen } =
-      names === null || naming === undefined
-        ? { delivery: await send(0), priority }
+      naming === undefined
+        ? { delivery: await send(writeOptions), priority }
         : await names.add(
             {
               requests: this.#requests,
               attempted,
-              options: { signal },
+              options: { signal, timeoutMs: NAME_TIMEOUT_MS },
               layout,
               priority,
               name: name!,
@@ -511,9 +523,10 @@ export class Jobs<V = unknown, R = unknown> {
             {
               isReplacement: naming.isReplacement,
               limit,
-              send: (topic) => {
+              send: (topic, assumesOnePriority) => {
                 record.topic = topic
-                return send(0)
+                if (!assumesOnePriority) return send(writeOptions)
+                return send({ ...writeOptions, [NAMING]: { ...naming, onePriorityQueue: this.name } })
               },
             },
           )
@@ -554,13 +567,13 @@ export class Jobs<V = unknown, R = unknown> {
     })
   }
 
-  /** Runs a call by name. `use` gets one `NamedCall` for each priority in the name's scope. */
+  /** Runs a call by name, once the queue is set up. */
   #withName<T>(
     verb: string,
     name: string,
     options: NamedJobOptions,
     known: Readonly<Record<string, true>>,
-    use: (calls: readonly NamedCall[], prepared: Prepared) => Promise<T>,
+    use: (call: NamedCall, prepared: Prepared) => Promise<T>,
   ): Promise<T> {
     return this.#call(async () => {
       checkOptions(`the options of ${verb === 'await' ? 'result' : verb}`, options, known)
@@ -568,7 +581,7 @@ export class Jobs<V = unknown, R = unknown> {
       const bytes = nameBytesOf(name)
       const attempted = `Cannot ${verb} job ${show(name)} of queue '${this.name}'`
       const prepared = await abortable(this.#prepare(), attempted, signal)
-      const { layout, names } = prepared
+      const { layout } = prepared
       const call = {
         requests: this.#requests,
         attempted,
@@ -578,7 +591,7 @@ export class Jobs<V = unknown, R = unknown> {
         name,
         bytes,
       }
-      return use(names === null ? [call] : await names.spread(call), prepared)
+      return use(call, prepared)
     })
   }
 
@@ -649,12 +662,13 @@ export class Jobs<V = unknown, R = unknown> {
   }
 
   async #setUp(action: SetupAction): Promise<Prepared> {
-    const [{ setUpQueue, checkStored }, { JobResults }, scope] = await Promise.all([
-      loadSetup(),
-      loadModule(() => import('./job-results.ts')),
-      this.#nameScope === 'queue' ? loadNames() : null,
-      this.#destroyed,
-    ])
+    const [{ setUpQueue, checkStored }, { JobResults }, [{ QueueNames }, { RecentSettings }]] =
+      await Promise.all([
+        loadSetup(),
+        loadModule(() => import('./job-results.ts')),
+        loadModule(() => Promise.all([import('./queue-names.ts'), import('./recent-settings.ts')])),
+        this.#destroyed,
+      ])
     const [requests, { signal }] = [this.#requests, this.#closed]
     const attempted = `Cannot use queue '${this.name}'`
     const setup = await setUpQueue(
@@ -671,13 +685,15 @@ export class Jobs<V = unknown, R = unknown> {
         throw error
       }
     }
-    const names = scope === null ? null : new scope.QueueNames(requests, layout, signal)
-    return { ...setup, checkDelays, names, results: new JobResults(requests, layout, signal) }
+    // The given setting counts if the stored ones may not be read.
+    const orderByKey = (setup.stored ?? this.#settings).orderByKey === true
+    const recent = new RecentSettings(requests, this.name, { orderByKey }, signal)
+    const names = new QueueNames(layout, recent, setup.isMillrace && this.#nameScope === 'queue')
+    return { ...setup, checkDelays, names, recent, results: new JobResults(requests, layout, signal) }
   }
 }
 
 const loadSetup = () => loadModule(() => import('./queue-setup.ts'))
-const loadNames = () => loadModule(() => import('./queue-names.ts'))
 const loadContents = () => loadModule(() => import('./queue-contents.ts'))
 
 /** Whether an error means that the queue was deleted, or the cluster was reset. A send to a deleted topic can also time out. */

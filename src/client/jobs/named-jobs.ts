@@ -1,13 +1,15 @@
 /** Describes or cancels the job that has a name. Control plane. */
+import { groupBy } from '../../base/group-by.ts'
 import { JOB_STATES, NO_JOB } from '../../protocol/messages/queue-jobs.ts'
 import { isOlderJob, outcomeKey, type StoredOutcome } from '../../records/job-outcomes.ts'
-import { cancelJob } from '../admin/admin-jobs.ts'
+import { cancelJob, cancelJobs } from '../admin/admin-jobs.ts'
 import type { JobState } from '../admin/admin-queue-types.ts'
 import { brokerError } from '../client-error.ts'
 import { errorCode } from '../../protocol/errors.ts'
 import type { TopicPartition } from '../cluster/topic-info.ts'
 import { keyPartitioner } from '../producer/partitioner.ts'
-import { findJobs, findOutcome, isSameJob, type FoundJob, type Lookup } from './job-lookups.ts'
+import { JobBatches } from './job-batches.ts'
+import { findJobs, findOutcome, isSameJob, type FoundJob, type JobQuery, type Lookup } from './job-lookups.ts'
 import type { JobStatus } from './jobs-types.ts'
 import { outcomeStreamOf, topicOfPriority, type QueueLayout } from './queue-layout.ts'
 
@@ -19,7 +21,17 @@ export interface NamedCall extends Lookup {
   readonly priority: string
   readonly name: string
   readonly bytes: Uint8Array
+  /** Gets the queue's priorities, as each leader that is asked knows them. */
+  readonly onPriorities?: (priorities: readonly string[]) => void
 }
+
+export interface PlacedJob extends TopicPartition {
+  readonly job: FoundJob
+}
+
+const byName = new JobBatches<JobQuery, PlacedJob>()
+const byOffset = new JobBatches<JobQuery, FoundJob>()
+const cancellations = new JobBatches<number, null>()
 
 export async function getJob<R>(call: NamedCall): Promise<JobStatus<R> | null> {
   const status = await readStatus<R>(call)
@@ -31,7 +43,7 @@ export async function getJob<R>(call: NamedCall): Promise<JobStatus<R> | null> {
 async function readStatus<R>(call: NamedCall): Promise<JobStatus<R> | null> {
   const { layout, name, priority } = call
   // Query the partition's leader before the outcome topic. The leader finds no job only once the last outcome is written, so this order misses no job.
-  const { topic, partition, job } = await findByName(call, layout.hasOutcomes)
+  const { topic, partition, job } = await findByName(call, { awaitsOutcomes: layout.hasOutcomes })
   const key = outcomeKey({ topic, partition, name, offset: NO_JOB, timestamp: 0 })
   const { outcome = null, progress = null } = layout.hasOutcomes
     ? await findOutcome(call, layout.groupId, { key })
@@ -88,18 +100,72 @@ export async function cancelNamedJob(call: NamedCall): Promise<boolean> {
 /** Finds the unfinished job with a name. The name is the job's record key, so it determines the partition. */
 export async function findByName(
   call: NamedCall,
+  { awaitsOutcomes = false, holdMs = 0 } = {},
+): Promise<PlacedJob> {
+  const topic = topicOfPriority(call.layout, call.priority)
+  await call.requests.discover([{ topic, partition: 0 }], call.options)
+  const key = `${call.layout.groupId} ${topic} ${guessPartition(call)} ${awaitsOutcomes}`
+  return byName.add(call, key, { name: call.bytes, offset: NO_JOB, holdMs }, (lookup, queries) =>
+    findAllByName({ ...call, ...lookup }, queries, awaitsOutcomes),
+  )
+}
+
+/** The partition of a name by the cached metadata. Only such names share a batch, so that an unavailable partition fails no others. */
+export function guessPartition({ requests, layout, priority, bytes }: NamedCall): number {
+  const topic = topicOfPriority(layout, priority)
+  return keyPartitioner(topic, bytes, requests.cluster.findTopic(topic)?.partitions.length || 1) ?? 0
+}
+
+/** Looks up names at the call's priority. */
+export async function findAllByName(
+  call: Omit<NamedCall, 'name' | 'bytes'>,
+  queries: readonly JobQuery[],
   awaitsOutcomes = false,
   knownCount = 1,
-): Promise<TopicPartition & { readonly job: FoundJob }> {
-  const { requests, options, layout, priority, bytes } = call
+): Promise<PlacedJob[]> {
+  const { requests, options, layout, priority } = call
   const topic = topicOfPriority(layout, priority)
   await requests.discover([{ topic, partition: knownCount - 1 }], options)
   const partitionCount = Math.max(knownCount, requests.cluster.findTopic(topic)?.partitions.length ?? 0)
-  const location = { topic, partition: keyPartitioner(topic, bytes, partitionCount) ?? 0 }
-  const response = await findJobs(call, layout.groupId, location, [{ name: bytes, offset: NO_JOB }], {
-    awaitsOutcomes,
+  const partitionOf = (index: number): number =>
+    keyPartitioner(topic, queries[index]!.name, partitionCount) ?? 0
+  const placed = new Array<PlacedJob>(queries.length)
+  const counts = await Promise.all(
+    Array.from(groupBy([...queries.keys()], partitionOf), async ([partition, indexes]) => {
+      const some = indexes.map((index) => queries[index]!)
+      const response = await findJobs(call, layout.groupId, { topic, partition }, some, { awaitsOutcomes })
+      call.onPriorities?.(response.priorities)
+      for (const [at, index] of indexes.entries())
+        placed[index] = { topic, partition, job: response.found[at]! }
+      return response.partitionCount
+    }),
+  )
+  const count = counts.reduce((a, b) => Math.max(a, b))
+  return count > partitionCount ? findAllByName(call, queries, awaitsOutcomes, count) : placed
+}
+
+/** Whether a job of the name runs, also a replaced one. @param found - The result of a query with `findsReplaced`. */
+export async function isNameRunning(call: NamedCall, found: PlacedJob): Promise<boolean> {
+  const { state, pendingOffset: offset } = found.job
+  if (state === JOB_STATES.running || offset === NO_JOB) return state === JOB_STATES.running
+  // A replaced job is also pending until its replacement is committed, and a broker of 0.8.0 reports cancelled jobs of any name.
+  const [{ groupId }, query] = [call.layout, { name: new Uint8Array(), offset }]
+  const key = `${groupId} ${found.topic} ${found.partition}`
+  const job = await byOffset.add(
+    call,
+    key,
+    query,
+    async (lookup, queries) => (await findJobs(lookup, groupId, found, queries)).found,
+  )
+  return job.state === JOB_STATES.running
+}
+
+/** Cancels a job unless it has started or ended. */
+export function cancelFound(call: NamedCall, { topic, partition, job }: PlacedJob): Promise<null> {
+  const { groupId } = call.layout
+  return cancellations.add(call, `${groupId} ${topic} ${partition}`, job.offset, async (lookup, offsets) => {
+    const jobs = offsets.map((offset) => ({ topic, partition, offset }))
+    await cancelJobs(lookup.requests, groupId, jobs, lookup.options)
+    return offsets.map(() => null)
   })
-  if (response.partitionCount > partitionCount)
-    return findByName(call, awaitsOutcomes, response.partitionCount)
-  return { ...location, job: response.found[0]! }
 }

@@ -24,6 +24,8 @@ export const JOB_STATES = { waiting: 1, delayed: 2, running: 4, failed: 8 } as c
 export const LISTED_JOBS_MAX = 1000
 /** The maximum number of jobs in one ChangeJobs or FindJobs request. */
 export const CHANGED_JOBS_MAX = 1000
+/** The maximum number of queries in a FindJobs request in which each has a name, so that none reads the log. In 0.8.0, it is 1,000 too. */
+export const FOUND_NAMES_MAX = 5000
 /** The values of the `action` field of ChangeJobs: cancel the jobs, or move them to a new due time. */
 export const JOB_ACTIONS = { cancel: 0, move: 1 } as const
 /** A listed key or value is truncated to this size. */
@@ -88,7 +90,14 @@ export const ChangeJobsResponse = message('ChangeJobsResponse', VERSION_0, {
 /** FindJobs: looks up unfinished jobs by name or offset. Needs `millrace.version` 8. */
 export const FindJobsRequest = message('FindJobsRequest', VERSION_0, {
   ...queuePartition,
-  queries: array(struct({ name: bytes(), offset: int64() })), // a query with an empty name finds the job by offset
+  queries: array(
+    struct({
+      name: bytes(), // a query with an empty name finds the job by offset
+      offset: int64(),
+      findsReplaced: bool({ tag: OWN_TAG_FIRST }), // limits `pendingOffset` to the replaced jobs of the name
+      holdMs: int32({ tag: OWN_TAG_FIRST + 1 }), // if positive, the name's job does not start for this time, at most a minute; it replaces an earlier hold
+    }),
+  ),
   countsNames: bool({ tag: OWN_TAG_FIRST }), // asks for `nameCount`
   awaitsOutcomes: bool({ tag: OWN_TAG_FIRST + 1 }), // if a query finds no job or a failed one, respond once the outcomes of cancelled jobs are written
   watchId: uuid({ tag: OWN_TAG_FIRST + 2 }), // adds the jobs that are found to this watch of AwaitJobs
@@ -116,6 +125,7 @@ export const FindJobsResponse = message('FindJobsResponse', VERSION_0, {
   nameCount: int32({ tag: OWN_TAG_FIRST }), // the partition's unfinished jobs that have a name, if `countsNames` was set
   partitionCount: int32({ tag: OWN_TAG_FIRST + 1 }), // of the topic, so that a client notices when names have moved
   brokerId: int32({ tag: OWN_TAG_FIRST + 2, fallback: -1 }), // the broker that has the watch
+  priorities: array(string(), { tag: OWN_TAG_FIRST + 3 }), // those of the queue that have a topic, so that a client notices an added one
 })
 
 /** AwaitJobs: waits for the notices of a watch, which is a client's set of awaited jobs on one broker. */
