@@ -5,11 +5,11 @@
 import { keyHash, partitionOfHash } from '../bytes/key-hash.ts'
 import { xxHash32 } from './compression/xxhash32.ts'
 import { isValidName, JOB_NAME_HEADER, JOB_REPLACES_HEADER, nameText, type NamedRecord } from './job-names.ts'
+import { REDRIVE_MARK_HEADER } from './redrive-mark.ts'
 import { NOT_BEFORE_HEADER, parseNotBefore } from './not-before.ts'
 import { reject, type BatchRejection } from './produce-rejection.ts'
 import { VarintCursor } from './varint-cursor.ts'
 import { DEDUPLICATION_ID_HEADER, ID_BYTES_MAX, idText, type BatchIds } from './record-ids.ts'
-import { REDRIVE_MARK_HEADER } from './redrive-mark.ts'
 
 /** The header that holds the offset at which the record must be appended, on a topic with `conditional.append.enable`. */
 export const EXPECTED_OFFSET_HEADER = 'millrace-expected-offset'
@@ -84,6 +84,7 @@ const OFFSET_NAME = new TextEncoder().encode(EXPECTED_OFFSET_HEADER)
 const TOKEN_NAME = new TextEncoder().encode(FENCING_TOKEN_HEADER)
 const KEY_NAME = new TextEncoder().encode(KEY_CONDITION_HEADER)
 const ID_NAME = new TextEncoder().encode(DEDUPLICATION_ID_HEADER)
+const MARK_NAME = new TextEncoder().encode(REDRIVE_MARK_HEADER)
 const JOB_NAME = new TextEncoder().encode(JOB_NAME_HEADER)
 const REPLACES_NAME = new TextEncoder().encode(JOB_REPLACES_HEADER)
 const NOT_BEFORE_NAME = new TextEncoder().encode(NOT_BEFORE_HEADER)
@@ -215,17 +216,22 @@ export function readConditions(
 function readNamed(cursor: VarintCursor, index: number, timestampDelta: number): NamedRecord | null {
   let name: Uint8Array = new Uint8Array()
   let [isReplacement, dueMs] = [false, 0]
+  let redriveMark: Uint8Array | null = null
   for (let left = cursor.varint(); left > 0; left--) {
     const nameLength = skipBytes(cursor)
     const isName = endsWith(cursor, nameLength, JOB_NAME)
     const isNotBefore = endsWith(cursor, nameLength, NOT_BEFORE_NAME)
+    const isMark = endsWith(cursor, nameLength, MARK_NAME)
     isReplacement ||= endsWith(cursor, nameLength, REPLACES_NAME)
     const valueLength = skipBytes(cursor)
     const value = cursor.bytes.subarray(cursor.position - valueLength, cursor.position)
     if (isName) name = value
+    if (isMark) redriveMark = new Uint8Array(value)
     if (isNotBefore) dueMs = parseNotBefore(value) ?? 0
   }
-  return isValidName(name) ? { index, name: nameText(name), isReplacement, dueMs, timestampDelta } : null
+  return isValidName(name)
+    ? { index, name: nameText(name), isReplacement, dueMs, timestampDelta, redriveMark }
+    : null
 }
 
 /** @returns Why the ID is invalid, or null. */

@@ -19,6 +19,8 @@ export interface NamedRecord {
   /** The time before which the job must not be delivered, in ms since the Unix epoch, or 0 if it has none. */
   readonly dueMs: number
   readonly timestampDelta: number
+  /** The value of its header `REDRIVE_MARK_HEADER`. */
+  readonly redriveMark: Uint8Array | null
 }
 
 /** Returns the value of the record's last job name header, or null if there is none or it is invalid. */

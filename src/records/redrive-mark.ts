@@ -32,6 +32,16 @@ export function findReservingQueue(
   return text.startsWith(prefix) ? text.slice(prefix.length) : null
 }
 
+/**
+ * Whether a mark is for another queue of this topic. It ignores the checksum, so it only decides whether a job holds its name: an error
+ * can then let a namesake in, but not skip a job.
+ */
+export function isMarkForOther(mark: Uint8Array | null, topic: string, queue: string): boolean {
+  if (mark === null) return false
+  const [markedTopic, , ...name] = decodeUtf8(mark, 0, mark.length).split(' ')
+  return markedTopic === topic && name.join(' ') !== queue
+}
+
 function prefixOf(topic: string, { key, value }: Contents): string {
   const hexOf = (bytes: Uint8Array | null): string =>
     bytes === null ? '' : (crc32c(bytes) >>> 0).toString(16)

@@ -55,6 +55,9 @@ export class RedriveSender {
       } catch (error) {
         if (error instanceof FencedError && this.#token === undefined)
           error.message += `. To redrive to a fenced topic, hold its lock and pass the token`
+        // Partitions were added since the job failed, and its key belongs in another one.
+        if (record.partition !== undefined && String(error).includes('key.placement=refuse'))
+          return this.#compressAndSend({ ...record, partition: undefined }, options)
         if (!isTooLarge(error) || compression === COMPRESSIONS.at(-1)) throw error
       }
     }

@@ -15,6 +15,7 @@ import {
   type NamedRecord,
 } from '../../../records/job-names.ts'
 import type { Original } from '../../../records/record-ids.ts'
+import { isMarkForOther } from '../../../records/redrive-mark.ts'
 import type { Partition } from '../../../replication/partition.ts'
 import type { ShareCoordination } from './share-coordination.ts'
 import { NOTED_PERCENT } from '../partition/job-names.ts'
@@ -114,10 +115,12 @@ export class NamedAppends implements JobNamesPort {
       this.#shares
         .find(groupId, partition)
         ?.names.appended(() =>
-          records.map((record) => [
-            record.name,
-            { offset: baseOffset + record.index, timestamp: timestampOf(record), dueMs: record.dueMs },
-          ]),
+          records
+            .filter(({ redriveMark }) => !isMarkForOther(redriveMark, partition.topic, groupId))
+            .map((record) => [
+              record.name,
+              { offset: baseOffset + record.index, timestamp: timestampOf(record), dueMs: record.dueMs },
+            ]),
         )
   }
 

@@ -209,6 +209,7 @@ export class SharePartition {
     }
     const owner = { groupId, partition, window, config, commit: () => this.commit(), onChange }
     this.names = new JobNames(ports, {
+      groupId: options.groupId,
       partition,
       window,
       budget: options.budgets.names,

@@ -301,6 +301,35 @@ it('refuses a misplaced key only in the topics that an ordered queue creates', a
   expect(await configOf('old', 'key.placement')).toBe('warn')
 })
 
+it('redrives the jobs of an ordered queue to the partitions that their keys have now', async () => {
+  const { run, admin, open, work } = await start()
+  const jobs = open({ orderByKey: true, partitions: 1, deduplicationWindowMs: 0 })
+  await run(Promise.all([1, 2, 3, 4, 5].map((value) => jobs.add(value, { key: `k${value}` }))))
+  await work(open(), () => Promise.reject(new RejectError('no')))
+  await run(admin.configureQueue('q', { orderByKey: false }))
+  await run(admin.createPartitions([{ name: 'q', count: 4 }]))
+  expect(await run(jobs.redrive())).toBe(5)
+  expect((await work(open())).sort()).toEqual([1, 2, 3, 4, 5])
+})
+
+it.each([false, true])(
+  "frees a redriven job's name while another queue lags (restart: %s)",
+  async (restarts) => {
+    const { run, cluster, client, open, work } = await start()
+    const other = () => client().jobs('other', { topic: 'q' })
+    const jobs = open()
+    await run(jobs.counts())
+    await run(other().counts())
+    await run(jobs.add(1, { name: 'n' }))
+    await work(other())
+    await work(open(), () => Promise.reject(new RejectError('no')))
+    await run(jobs.redrive())
+    await work(open())
+    if (restarts) await cluster.restart(cluster.hosts[0], 'close')
+    expect((await run(jobs.add(2, { name: 'n' }))).duplicate).not.toBe(true)
+  },
+)
+
 it('writes nothing of a queue if one of its topics is invalid', async () => {
   const { run, admin, topics } = await start()
   await run(admin.createTopics([{ name: 'q-priority-high', configs: { 'cleanup.policy': 'compact' } }]))
