@@ -104,8 +104,10 @@ function lossNotes({ groupId, settings, partitions }: QueueDescription, nowMs: n
     const jobs = countJobs(partitions.reduce((sum, partition) => sum + (partition[kind] ?? 0), 0))
     // Name a main topic. Given a priority's topic, `queue create` would fail or take it for the main one.
     const [topic = groupId] = namesOf(queueTopics(groupId, settings, [...affected, ...partitions]), 'main')
-    const needsName = (settings.deadLetterTopic ?? '') === '' && !NAMES_DEAD_LETTER_TOPIC.test(groupId)
-    const flags = `--topic ${topic}${needsName ? ` --dead-letter-topic ${ownDeadLetterTopic(topic)}` : ''}`
+    const mayName = NAMES_DEAD_LETTER_TOPIC.test(groupId)
+    // Name the topic for dropped jobs, because `queue create` keeps a stored choice to have none.
+    const needsName = (settings.deadLetterTopic ?? '') === '' && (kind === 'dropped' || !mayName)
+    const flags = `--topic ${topic}${needsName ? ` --dead-letter-topic ${ownDeadLetterTopic(mayName ? groupId : topic)}` : ''}`
     const remedy = `Run \`${millraceCommand('queue create', nameOrPlaceholder(groupId), flags)}\``
     const [message, advice] =
       kind === 'dropped'

@@ -340,3 +340,6 @@ function parseDecimal(bytes: Uint8Array, start: number, end: number): number | n
   }
   return Number.isSafeInteger(value) ? value : null
 }
+
+/** The words by which a client recognizes the refusal of a misplaced key. */
+export const PLACEMENT_REFUSED = 'the topic has key.placement=refuse'

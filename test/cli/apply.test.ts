@@ -193,7 +193,7 @@ it('keeps dead letters in a topic that the file declares, and takes null as the 
   const file = (window) =>
     `topics: [{ name: q-dead-letters, partitions: 3 }]\nqueues: [{ name: q, topicConfigs: { deduplication.window.ms: ${window} } }]`
   await settle(file(600_000))
-  expect(await settle(file(null), '--prune')).toEqual([expect.stringContaining('600000 -> 300000')])
+  expect(await settle(file(null), '--prune')).toEqual([expect.stringContaining('600000 -> 900000')])
   expect(await configsOf('q-dead-letters')).toMatchObject({ 'retention.ms': '-1' })
 })
 

@@ -9,7 +9,7 @@ import type { Clock } from '../../env/index.ts'
 import { configsOf, GROUP_RESOURCE, type ClusterImage } from '../../metadata/cluster-image.ts'
 import { shareConfigShape } from '../../metadata/config-share.ts'
 import type { TopicConfig } from '../../metadata/topic-config.ts'
-import type { MisplacedKey, Placement } from '../../records/append-conditions.ts'
+import { PLACEMENT_REFUSED, type MisplacedKey, type Placement } from '../../records/append-conditions.ts'
 import type { Partition } from '../../replication/partition.ts'
 import type { PartitionRegistry } from '../partitions/partition-registry.ts'
 import type { ConditionFailure } from './conditional-append.ts'
@@ -57,7 +57,7 @@ export class KeyPlacement {
 
   findFailure({ index, partition }: MisplacedKey, config: TopicConfig): ConditionFailure | null {
     if (config.keyPlacement !== 'refuse') return null
-    const message = `Cannot append the batch: the key of record ${index} belongs in partition ${partition}, and the topic has key.placement=refuse. ${REMEDY}. If all producers agree on another placement, set key.placement=ignore`
+    const message = `Cannot append the batch: the key of record ${index} belongs in partition ${partition}, and ${PLACEMENT_REFUSED}. ${REMEDY}. If all producers agree on another placement, set key.placement=ignore`
     return { error: 'INVALID_RECORD', message }
   }
 

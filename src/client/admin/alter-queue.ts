@@ -33,11 +33,15 @@ export class UnsupportedQueueError extends ClientError {
   /** Whether the brokers run an earlier release of Millrace, instead of another product. */
   readonly isMillrace: boolean
 
-  constructor(attempted: string, isMillrace: boolean, cause: unknown) {
+  constructor(attempted: string, isMillrace: boolean, cause: ClientError, hasShareGroups: boolean) {
     const message = isMillrace
       ? 'a node runs a release before 0.9.0, where this client can use a queue but not create, change or delete one. Upgrade the brokers first'
       : "the broker is Apache Kafka or another product, which lacks Millrace's queue settings for delays, retry backoff, deduplication and retention. If it has share groups (Kafka 4.2 or later), create the topic with createTopics and use client.queue() without them"
-    super(isMillrace ? 'CLIENT_CLUSTER_TOO_OLD' : 'INVALID_CONFIG', `${attempted}: ${message}`, { cause })
+    super(
+      isMillrace ? 'CLIENT_CLUSTER_TOO_OLD' : hasShareGroups ? 'INVALID_CONFIG' : cause.code,
+      `${attempted}: ${message}`,
+      { cause },
+    )
     this.isMillrace = isMillrace
   }
 }
@@ -78,7 +82,9 @@ export async function alterQueue(
   }
   return repeated(requests, coordinator, attempted, options, send).catch(async (error: unknown) => {
     if (!(error instanceof ClientError) || !UNSUPPORTED.includes(error.code)) throw error
-    throw new UnsupportedQueueError(attempted, await isMillraceCluster(requests, attempted, options), error)
+    const isMillrace = await isMillraceCluster(requests, attempted, options)
+    const ready = await (await requests.cluster.anyLink()).connect()
+    throw new UnsupportedQueueError(attempted, isMillrace, error, ready.serves('ShareGroupDescribe'))
   })
 }
 

@@ -2,7 +2,7 @@
 import { isValidName } from '../../records/job-names.ts'
 import { isTooLarge } from '../client-error.ts'
 import type { Cluster } from '../cluster/cluster.ts'
-import { FencedError } from '../producer/condition-errors.ts'
+import { FencedError, isMisplaced } from '../producer/condition-errors.ts'
 import { NAMING, type NamedWriteOptions } from '../producer/job-options.ts'
 import { Producer } from '../producer/producer.ts'
 import type { Delivery, ProducerRecord } from '../producer/producer-options.ts'
@@ -56,8 +56,10 @@ export class RedriveSender {
         if (error instanceof FencedError && this.#token === undefined)
           error.message += `. To redrive to a fenced topic, hold its lock and pass the token`
         // Partitions were added since the job failed, and its key belongs in another one.
-        if (record.partition !== undefined && String(error).includes('key.placement=refuse'))
+        if (record.partition !== undefined && isMisplaced(error)) {
+          await this.#cluster.metadata.update('request failed')
           return this.#compressAndSend({ ...record, partition: undefined }, options)
+        }
         if (!isTooLarge(error) || compression === COMPRESSIONS.at(-1)) throw error
       }
     }

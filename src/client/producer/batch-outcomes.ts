@@ -27,7 +27,13 @@ import type { ProducerBatch } from './producer-batch.ts'
 import type { IdentitySource } from './producer-identity.ts'
 import type { ProducerConfig } from './producer-options.ts'
 import { isDenial } from '../cluster/denial.ts'
-import { conditionError, findRefusedRecords, KeyConflictError, successorError } from './condition-errors.ts'
+import {
+  isMisplaced,
+  conditionError,
+  findRefusedRecords,
+  KeyConflictError,
+  successorError,
+} from './condition-errors.ts'
 import { successorsOf } from './send-conditions.ts'
 import { parseOverLimit } from '../../records/job-names.ts'
 import { parseDuplicates } from '../../records/record-ids.ts'
@@ -175,6 +181,7 @@ export class BatchOutcomes {
   #refused(queue: PartitionQueue, batch: ProducerBatch, one: PartitionAnswer, error: ClientError): void {
     if (one.errorMessage?.endsWith(PARTITIONS_ADDED) === true)
       reportAddedPartitions(this.#cluster, batch.topic)
+    if (isMisplaced(error)) this.#cluster.refreshSoon()
     const isDivisible = !batch.isAtomic && this.#config.transactions === null && !batch.hasOutcome
     const firstIndex =
       error instanceof KeyConflictError

@@ -1,6 +1,11 @@
 /** The errors of a send with a condition. Each means that its records were not written. */
 import { brandErrorClass } from '../../base/error-brand.ts'
-import { parseConflict, parseKeyConflict, parseStaleToken } from '../../records/append-conditions.ts'
+import {
+  PLACEMENT_REFUSED,
+  parseConflict,
+  parseKeyConflict,
+  parseStaleToken,
+} from '../../records/append-conditions.ts'
 import { ClientError, locationOf } from '../client-error.ts'
 import { describeBatch } from './delivery-errors.ts'
 import type { PartitionAnswer } from './produce-request.ts'
@@ -121,4 +126,13 @@ function unlessInDoubt(batch: ProducerBatch, cause: ClientError): ClientError {
   if (!batch.mayBeInLog) return cause
   const message = `Cannot confirm the write of ${describeBatch(batch)}: a response was lost, and the retry was refused. ${cause.message}`
   return new ClientError('CLIENT_DELIVERY_UNKNOWN', message, { cause, ...locationOf(batch) })
+}
+
+/** Whether a batch was refused for a key in the wrong partition, as when partitions were added that the client has not seen yet. */
+export function isMisplaced(error: unknown): boolean {
+  return (
+    error instanceof ClientError &&
+    error.code === 'INVALID_RECORD' &&
+    error.message.includes(PLACEMENT_REFUSED)
+  )
 }

@@ -228,9 +228,8 @@ it('creates a queue with priorities and outcomes, and shows the name, priority a
     outcome: 'completed',
     result: 42,
   })
-  expect((await millrace('queue configure ranked --priorities urgent,normal,low')).err).toContain(
-    'ranked-priority-low does not exist',
-  )
+  expect((await millrace('queue configure ranked --priorities urgent,normal,low')).err).toBe('')
+  expect((await millrace('topic list')).out).toContain('ranked-priority-low')
   expect((await millrace('queue configure ranked --priorities urgent')).err).toContain(
     'one of which is normal',
   )

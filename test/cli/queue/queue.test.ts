@@ -57,6 +57,8 @@ it('configures a queue, shows and redrives its dead letters, resets it and delet
   expect(await json('group list --kind share')).toMatchObject([{ groupId: 'jobs' }])
   expect((await millrace('group seek jobs --to-latest')).err).toContain('millrace queue seek')
   expect((await millrace('queue describe job')).err).toContain('Did you mean jobs?')
+  expect((await millrace('queue delete jobs --yes')).err).toContain('it has 3 unfinished jobs')
+  await millrace('queue seek jobs --to-latest')
   expect((await millrace('queue delete jobs --yes')).out).toBe('Deleted queue jobs\n')
   expect(await json('queue list')).toEqual([])
   await millrace(`queue seek jobs --create --topic ${topic} --to-earliest`)
@@ -65,6 +67,7 @@ it('configures a queue, shows and redrives its dead letters, resets it and delet
 
 it('warns of a missing dead-letter topic', async () => {
   const topic = await broker.createTopic([{ value: 'kept' }])
+  await millrace(`queue create stuck --topic ${topic}`)
   expect((await millrace('queue configure stuck --from beginning --dead-letter-topic absent')).err).toContain(
     'does not exist; failed records stay in the queue until you create it with retention.ms=-1',
   )
@@ -187,7 +190,7 @@ it('pauses and limits a queue, moves its jobs and cancels many', async () => {
 
 it('names a queue that dropped jobs in health, with a remedy that works', async () => {
   const topic = await broker.createTopic([{ value: 'one' }])
-  await millrace('queue configure lossy --from beginning')
+  await millrace('queue configure lossy --no-dead-letter-topic')
   await reject('lossy', topic, 1)
   expect(await millrace('queue describe lossy -o plain')).toMatchObject({
     out: `lossy\t${topic}\t0\t1\t0\t0\t0\t0\n`,
@@ -204,15 +207,15 @@ it('names a queue that dropped jobs in health, with a remedy that works', async 
   expect(findQueueNotes(queues, queues[0].partitions[0].lastLossMs + 3 * 86_400_000)).toEqual([])
 })
 
-it('warns that a deleted queue keeps its jobs, and deletes them with --with-data', async () => {
+it('notes that a deleted queue keeps its topics, and deletes them with --with-data', async () => {
   const taken = await broker.createTopic()
   await millrace(`queue create doomed --dead-letter-topic ${taken}`)
   expect((await millrace('queue delete doomed --yes')).err).toMatch(
-    /jobs again.*`millrace queue delete doomed --with-data`/,
+    /topics remain.*`millrace queue delete doomed --with-data`/,
   )
   const { out, err } = await millrace('queue delete doomed --with-data --yes')
   expect(out).toBe('Deleted queue doomed\nDeleted topic doomed\n')
   expect(err).toContain(`run \`millrace topic delete ${taken}\``)
-  expect(err).toContain('run their finished jobs again')
+
   expect((await millrace(`queue delete ${taken} --with-data`)).err).toContain('it does not exist')
 })

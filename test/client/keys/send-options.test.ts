@@ -140,6 +140,7 @@ describe.each([
       const set = {
         'errors.deadletterqueue.topic.name': 't',
         'errors.deadletterqueue.copy.record.enable': 'true',
+        'share.retry.backoff.ms': '0',
       }
       await run(app.admin().alterConfigs([{ type: 'group', name: 'g', set }]))
       void app

@@ -17,6 +17,7 @@ import { NO_OFFSET } from '../../groups/state/share/stored-state.ts'
 import { DESCRIBE_QUEUE } from '../coordinator/coordinator-calls.ts'
 import { authorizePlan, checkRight, commitPlan, type QueueCall } from './commit-plan.ts'
 import { prioritiesOf } from './declared-settings.ts'
+import { MetadataPlan } from './metadata-plan.ts'
 import { planQueue, type KnownGroup, type QueuePlan } from './queue-plan.ts'
 
 export type QueueResult = Partial<ResponseInputOf<'AlterQueue'>>
@@ -43,10 +44,21 @@ export async function changeQueue(
     )
   let plan = planFor(group)
   // Changing settings needs no right on topics.
-  if (action === 'configure' && !mayAddTopics(call, plan)) plan = planFor(null)
+  if (action === 'configure' && !mayApply(call, plan)) plan = planFor(null)
   // A worker may read more of a deleted queue's topics than the call that has created the new one.
   const hasEnded = (name: string): boolean =>
     shard!.endedQueues.has(groupId, image.topicsByName.get(name)?.id ?? '')
+  // A worker with no further right may start a queue for which an operator has chosen where it starts and where failed jobs go.
+  const stored = configsOf(image, { type: GROUP_RESOURCE, name: groupId })
+  const isConfigured =
+    stored.get(QUEUE_CONFIGS.from) === plan.configs.get(QUEUE_CONFIGS.from) &&
+    stored.has(QUEUE_CONFIGS.deadLetterTopic)
+  if (action === 'join' && isConfigured && !plan.mainTopics.some(hasEnded) && !mayApply(call, plan))
+    plan = {
+      ...plan,
+      metadata: new MetadataPlan(image),
+      starting: plan.starting.filter((name) => plan.mainTopics.includes(name)),
+    }
   if (action === 'join' && group !== null) plan = { ...plan, starting: plan.mainTopics.filter(hasEnded) }
   authorize(call, plan, group === null && action !== 'configure')
   await checkRemovedPriorities(call, calls, plan)
@@ -86,22 +98,23 @@ export function knownGroup({ topicsById }: ClusterImage, group: ShareGroup | nul
 function authorize(call: QueueCall, { metadata, mainTopics, starting }: QueuePlan, isNew: boolean): void {
   const { groupId, action } = call.request
   if (action !== 'configure') for (const name of mainTopics) checkRight(call, 'DESCRIBE', 'TOPIC', name)
-  authorizePlan(call, metadata)
   if (isNew || starting.length > 0) checkRight(call, 'READ', 'GROUP', groupId)
   for (const name of starting) checkRight(call, 'READ', 'TOPIC', name)
+  authorizePlan(call, metadata)
 }
 
-function mayAddTopics({ access, request }: QueueCall, { metadata, starting }: QueuePlan): boolean {
+/** Like `authorize`, but writes no denial to the audit log. */
+function mayApply({ access, request }: QueueCall, { metadata, starting }: QueuePlan): boolean {
   if (access === null) return true
   const may = (operation: 'READ' | 'CREATE' | 'ALTER_CONFIGS' | 'DESCRIBE_CONFIGS') => (name: string) =>
     access.allows(operation, 'TOPIC', name)
-  const changed = metadata.changes.filter(
-    ({ resource, need }) => resource.type !== GROUP_RESOURCE && need === 'required',
-  )
+  const required = metadata.changes.filter(({ need }) => need === 'required')
   return (
     (access.allows('CREATE', 'CLUSTER') || metadata.created.map(({ name }) => name).every(may('CREATE'))) &&
     metadata.copied.every(may('DESCRIBE_CONFIGS')) &&
-    changed.map(({ resource }) => resource.name).every(may('ALTER_CONFIGS')) &&
+    required.every(({ resource: { type, name } }) =>
+      access.allows('ALTER_CONFIGS', type === GROUP_RESOURCE ? 'GROUP' : 'TOPIC', name),
+    ) &&
     (starting.length === 0 ||
       (access.allows('READ', 'GROUP', request.groupId) && starting.every(may('READ'))))
   )

@@ -52,7 +52,11 @@ describe('a misplaced key', () => {
   })
 
   it('without an ID is reported for a day if the queue is ordered', async () => {
-    const { cluster, send, notes } = await start({ orderByKey: true, deduplicationWindowMs: 0 })
+    const { cluster, send, notes } = await start({
+      orderByKey: true,
+      deduplicationWindowMs: 0,
+      topicConfigs: { 'key.placement': 'warn' },
+    })
     await send({ key: 'a' })
     expect(await notes()).toEqual([])
     const note = vi.spyOn(KeyPlacement.prototype, 'note')

@@ -6,6 +6,15 @@ import { simulate } from '../../../../src/testing.ts'
 const NEVER = new Promise(() => undefined)
 const numbered = (count, prefix = 'job') => Array.from({ length: count }, (_, at) => `${prefix} ${at}`)
 
+/** A worker would give the queue other values for these. */
+const KAFKA_DEFAULTS = {
+  deliveryLimit: 5,
+  retryBackoffMs: 0,
+  delays: false,
+  adaptivePrefetch: false,
+  isolation: 'read_uncommitted',
+}
+
 async function start({ brokers = 3, partitions = 3, topicConfigs = {}, ...settings } = {}) {
   const world = await simulate({ brokers })
   onTestFinished(() => world.close())
@@ -13,11 +22,13 @@ async function start({ brokers = 3, partitions = 3, topicConfigs = {}, ...settin
   const admin = client.admin()
   await world.run(
     admin.createTopics([
-      { name: 'jobs', partitions, configs: topicConfigs },
+      { name: 'jobs', partitions, configs: { 'deduplication.window.ms': 0, ...topicConfigs } },
       { name: 'dead', partitions: 1 },
     ]),
   )
-  await world.run(admin.configureQueue('q', { from: 'beginning', deadLetterTopic: 'dead', ...settings }))
+  await world.run(
+    admin.configureQueue('q', { ...KAFKA_DEFAULTS, from: 'beginning', deadLetterTopic: 'dead', ...settings }),
+  )
   const describeQueue = async () => (await world.run(admin.describeQueues(['q'])))[0]
   return {
     world,
@@ -266,6 +277,7 @@ describe('dead letters', () => {
       partitions: 1,
       deliveryLimit: 2,
     })
+    await world.run(admin.createQueue('q', { topic: 'jobs' }))
     await world.run(admin.deleteTopics(['dead']))
     await send(['reject', 'throw', 'long'])
     work('a', ({ value, deliveryCount }) => {

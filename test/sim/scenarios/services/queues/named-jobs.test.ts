@@ -68,7 +68,7 @@ describe('the handle of a queue', () => {
     expect(ran).toEqual([1, 2, 3])
   })
 
-  it('adds priorities and outcomes to a queue with a running worker, and changes no other setting', async () => {
+  it('adds its settings to a queue with a running worker, and changes no other', async () => {
     const { world, work } = await start({ queue: { deliveryLimit: 4, from: 'end' } })
     const old = work()
     await world.pass(2000)
@@ -79,6 +79,7 @@ describe('the handle of a queue', () => {
     await world.run(jobs.add('early', { priority: 'high', name: 'n' }))
     expect((await world.describe()).settings).toEqual({
       ...before,
+      deliveryLimit: 7,
       priorities: ['high', 'normal', 'low'],
       outcomes: true,
     })

@@ -301,15 +301,18 @@ it('refuses a misplaced key only in the topics that an ordered queue creates', a
   expect(await configOf('old', 'key.placement')).toBe('warn')
 })
 
-it('redrives the jobs of an ordered queue to the partitions that their keys have now', async () => {
+it('adds and redrives the jobs of an ordered queue to the partitions that their keys have now', async () => {
   const { run, admin, open, work } = await start()
   const jobs = open({ orderByKey: true, partitions: 1, deduplicationWindowMs: 0 })
-  await run(Promise.all([1, 2, 3, 4, 5].map((value) => jobs.add(value, { key: `k${value}` }))))
+  await run(Promise.all([1, 2, 3, 4].map((value) => jobs.add(value, { key: `k${value}` }))))
+  const stale = open()
+  await run(stale.add(5, { key: 'k5' }))
   await work(open(), () => Promise.reject(new RejectError('no')))
   await run(admin.configureQueue('q', { orderByKey: false }))
   await run(admin.createPartitions([{ name: 'q', count: 4 }]))
+  await run(Promise.all([6, 7, 8].map((value) => stale.add(value, { key: `k${value}` }))))
   expect(await run(jobs.redrive())).toBe(5)
-  expect((await work(open())).sort()).toEqual([1, 2, 3, 4, 5])
+  expect((await work(open())).sort()).toEqual([1, 2, 3, 4, 5, 6, 7, 8])
 })
 
 it.each([false, true])(
