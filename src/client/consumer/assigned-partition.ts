@@ -15,6 +15,7 @@ import type { TopicPartition } from '../cluster/topic-info.ts'
 import type { UnfinishedRecord } from '../monitor-types.ts'
 import type { FetchedChunk } from './fetched-chunk.ts'
 import { Deferral } from './deferral.ts'
+import { epochAt } from './leader-epochs.ts'
 import { OffsetGuess } from './offset-guess.ts'
 import { ReadSource } from './read-source.ts'
 
@@ -119,11 +120,11 @@ export class AssignedPartition {
    * in `chunks`.
    */
   leftover: DecodedRecords<unknown, unknown> | null = null
-  /**
-   * @internal The size of the decompressed batches that the most recently decoded records keep in memory. Those records are in
-   * `leftover` or with a worker.
-   */
-  partInflatedBytes = 0
+  /** @internal The most recently decoded records. Those that are undelivered are in `leftover`, or with a loop or a worker. */
+  part: DecodedRecords<unknown, unknown> | null = null
+  /** @internal The time that the partition may still use in this round, in ms, and when a running turn has used it up. */
+  turnLeftMs = 0
+  turnEndMs = 0
   /**
    * @internal The records below `position` that are unfinished. Null unless `runBatches`, or `run` with `orderByKey`, reads the
    * partition.
@@ -162,22 +163,28 @@ export class AssignedPartition {
    * the field to Infinity.
    */
   unknownSinceMs = Infinity
-  /** The partition's byte limit in the next fetch. It is raised above `partitionBytesMax` after a batch did not fit. */
-  fetchBytesMax: number
+  /** @internal The partition's byte limit in its latest fetch. */
+  fetchBytesMax = 0
+  /** @internal The expected size of the next batch; 0 if it is unknown. */
+  batchBytes = 0
+  /** @internal Whether the broker may have further records that can be read. */
+  isBehind = true
+  /** @internal Whether the partition has not been left behind by a response with its records since it last caught up. */
+  isLive = false
+  /** @internal The number of the last response that had records of this partition. */
+  servedIndex = 0
   /** The offset at which a consumer with `untilEnd` stops, or `UNKNOWN`. */
   endOffset = UNKNOWN
 
   constructor(
     { topic, partition, topicId = null }: TopicPartition & { readonly topicId?: string | null | undefined },
     start: StartPosition,
-    fetchBytesMax: number,
   ) {
     this.topic = topic
     this.partition = partition
     this.topicId = topicId
     this.hasAssignedTopicId = topicId !== null
     this.start = start
-    this.fetchBytesMax = fetchBytesMax
     if (typeof start === 'number') this.jump(start)
   }
 
@@ -209,21 +216,56 @@ export class AssignedPartition {
     return !this.isStopped && (this.heldBytes > 0 || this.fetchOffset < this.highWatermark)
   }
 
-  /**
-   * @internal The bytes of fetched data that the partition keeps in memory. The data is stored in chunks, one for each
-   * Fetch response. `bufferedBytes` counts only the chunks that are not fully decoded. A fully decoded chunk also stays
-   * in memory while undelivered records in `leftover` point into it, so this getter adds that chunk's size. It also
-   * adds `inflatedBytes`.
-   */
+  /** @internal */
   get heldBytes(): number {
-    const chunk = this.leftover?.chunk
-    return this.bufferedBytes + (chunk?.isRead === true ? chunk.size : 0) + this.inflatedBytes
+    return this.fetchedBytes + this.inflatedBytes
+  }
+
+  /** @internal The size of `chunks`, and of a fully decoded chunk that undelivered records still point into. */
+  get fetchedBytes(): number {
+    const chunk = this.#undelivered?.chunk
+    return this.bufferedBytes + (chunk?.isRead === true ? chunk.size : 0)
   }
 
   /** @internal The bytes of decompressed batches that the partition's undelivered records keep in memory. */
   get inflatedBytes(): number {
-    if (this.isHeldByWorker) return this.partInflatedBytes
-    return this.leftover === null ? (this.chunks.peek()?.unreadInflatedBytes ?? 0) : this.partInflatedBytes
+    const chunk = this.chunks.peek()
+    const bytes = this.#undelivered?.chunk.partInflated.size ?? chunk?.unreadInflatedBytes ?? 0
+    return bytes + (chunk?.uncutBytes ?? 0)
+  }
+
+  /** @internal Whether a worker has decoded records of the partition that it has yet to deliver. */
+  get isInHandler(): boolean {
+    return this.isHeldByWorker && this.#undelivered !== this.leftover
+  }
+
+  /** @internal Whether `dropBeyond` may be called: nothing uses the prefetched records, and the broker seems to have them still. */
+  get mayDrop(): boolean {
+    const isSound = this.error === null && this.failureCount === 0 && !this.chunks.peek()?.badRecord
+    return isSound && this.#undelivered === this.leftover && this.inFlightGeneration !== this.generation
+  }
+
+  get #undelivered(): DecodedRecords<unknown, unknown> | null {
+    return this.part !== null && this.part.index < this.part.batch.records.length ? this.part : null
+  }
+
+  /** @internal Drops the prefetched records beyond about `bytes`, as `FetchedChunk.excerpt` does. They are fetched again later. */
+  dropBeyond(bytes: number): void {
+    const { leftover, fetchedBytes } = this
+    const chunk = leftover?.chunk ?? this.currentChunk()
+    if (chunk === null || (bytes > 0 && chunk.isLeast && chunk.size === fetchedBytes)) return
+    const offset = leftover?.batch.records[leftover.index]!.offset ?? chunk.nextOffset
+    const kept = chunk.excerpt(offset, bytes)
+    chunk.isLeast = kept.isLeast = true
+    if (kept.size === fetchedBytes) return
+    this.leftover = this.part = null
+    this.chunks = new Deque()
+    if (kept.size > 0) this.chunks.push(kept)
+    this.bufferedBytes = kept.size
+    this.isBehind ||= kept.nextFetchOffset < this.fetchOffset
+    this.fetchOffset = kept.nextFetchOffset
+    this.lastFetchedEpoch = epochAt(chunk.epochs, Math.max(offset, this.fetchOffset - 1))
+    this.guess.forget()
   }
 
   /**
@@ -273,7 +315,8 @@ export class AssignedPartition {
     this.beyondEndSinceMs = Infinity
     this.endBackoff()
     this.deferral.end()
-    this.leftover = null
+    this.isBehind = true
+    this.leftover = this.part = null
     this.chunks = new Deque()
     this.bufferedBytes = 0
     this.error = null

@@ -10,10 +10,7 @@ import type { DecodedRecords } from './assigned-partition.ts'
 import type { BatchLimit } from './batch-limit.ts'
 import type { ConsumerBatch, ConsumerRecord } from './consumer-options.ts'
 
-/**
- * The length of a partition's turn, in ms: how long its records are delivered while other partitions wait. A turn
- * delivers at least one record.
- */
+/** How long a partition's records are delivered in each round while other partitions wait, in ms. A turn has at least one record. */
 export const TURN_MS = 100
 
 /** The operations that a loop needs from its consumer. */
@@ -31,12 +28,14 @@ export interface LoopSource<K, V> {
    * step. So if the application leaves the loop during the wait, no records are taken, and the next loop gets them.
    *
    * @param isLeft - Returns true once the application has left the loop, for example with `break`. The wait then ends.
+   * @param takenCount - How many records `take` delivers at once, if more than one.
    * @returns The result of `take`; null at the end of the loop.
    */
   next<T>(
     signal: AbortSignal | undefined,
     isLeft: () => boolean,
     take: (found: DecodedRecords<K, V>) => T,
+    takenCount?: number,
   ): Promise<T | null>
   /** Whether the remaining records of `current` may be delivered now. False after a seek, a pause or a close. */
   isServable(current: DecodedRecords<K, V>): boolean
@@ -152,8 +151,8 @@ export function batchLoop<K, V>(
     const nextOffset = batch.records[end]?.offset ?? batch.nextOffset
     partition.position = nextOffset
     limit.begin(end - index)
-    if (end - index === batch.records.length) return { done: false, value: batch }
     current.index = end
+    if (end - index === batch.records.length) return { done: false, value: batch }
     if (end < batch.records.length) source.keep(current)
     return { done: false, value: { ...batch, records: batch.records.slice(index, end), nextOffset } }
   }
@@ -163,7 +162,9 @@ export function batchLoop<K, V>(
       if (waiting !== null) await waiting
       try {
         if (!isDone) limit.end()
-        return isDone ? leave() : ((await source.next(signal, () => isDone, take)) ?? leave())
+        return isDone
+          ? leave()
+          : ((await source.next(signal, () => isDone, take, limit.recordsMax)) ?? leave())
       } catch (error) {
         leave()
         throw error

@@ -102,8 +102,8 @@ export interface ConsumerOptions<K = RecordBytes | null, V = RecordBytes | null>
    */
   readonly isolation?: 'read_uncommitted' | 'read_committed' | undefined
   /**
-   * Bytes fetched ahead of the application. This is a soft limit: a fetch may exceed it by up to `partitionBytesMax`,
-   * and a partition with nothing buffered may still fetch one batch. Default 33,554,432.
+   * Bytes fetched ahead of the application. Each partition may always fill an equal share of them, so a slow application can hold twice
+   * as much, plus the responses in flight. Decompressed records take at most as much again. Default 33,554,432.
    */
   readonly prefetchBytesMax?: number | undefined
   /**

@@ -7,8 +7,7 @@
  * Invariants:
  * - Only one loop runs at a time. Two loops would share the positions, and each would see half of the log.
  * - A position advances when a record or batch is delivered to the loop. Undelivered records remain for the next loop.
- * - Partitions take turns at delivering records. A partition's turn ends after `TURN_MS`, but includes at least one
- *   record or batch.
+ * - Partitions take turns: each may use `TURN_MS` in each round. One that runs out of records keeps the rest for its next ones.
  * - A partition's records are delivered in ascending offset order, and none is below the requested position.
  */
 import type { RecordBytes } from '../consumed-bytes.ts'
@@ -38,7 +37,7 @@ import {
 import type { BadRecord, FetchedChunk } from './fetched-chunk.ts'
 import type { FetchGuard } from './fetch-responses.ts'
 import { Fetcher } from './fetcher.ts'
-import { InflationLimit, mustInflate, waitingInflatedBytes } from './inflation-limit.ts'
+import { PrefetchBuffer } from './prefetch-buffer.ts'
 import { batchLoop, recordLoop, TURN_MS, type LoopSource } from './consumer-loops.ts'
 import { LATEST } from '../offset-lookup.ts'
 import { PositionResolver } from './position-resolver.ts'
@@ -175,19 +174,15 @@ export class Consumer<K = RecordBytes | null, V = RecordBytes | null> {
   readonly #alarm: Alarm
   readonly #slice: TimeSlice
   readonly #batchLimit: BatchLimit
-  readonly #inflationLimit: InflationLimit
+  readonly #buffer: PrefetchBuffer
   readonly #activity: Activity
   #unwatch: () => void = () => undefined
   readonly #closing = new AbortController()
   #partitions: AssignedPartition[] = []
-  /**
-   * The index in `#partitions` at which the next search for records starts. It rotates, so that every partition gets a
-   * turn.
-   */
+  /** The index in `#partitions` of the partition that gets a new turn next. */
   #nextPartitionIndex = 0
-  /** The partition whose records are being delivered. Its turn ends at `#turnEndMs`, on the monotonic clock. */
+  /** The partition whose records were delivered last. */
   #turnOwner: AssignedPartition | null = null
-  #turnEndMs = 0
   /** The error that loops throw while the group member cannot join its group; otherwise null. */
   #interruption: Error | null = null
   #isIterating = false
@@ -209,7 +204,7 @@ export class Consumer<K = RecordBytes | null, V = RecordBytes | null> {
       this.#alarm.clear()
       this.#wakeUp()
     },
-    next: (signal, isLeft, take) => this.#next(signal, isLeft, take),
+    next: (signal, isLeft, take, takenCount) => this.#next(signal, isLeft, take, takenCount),
     isServable: (current) => this.#isServable(current),
     keep: (current) => this.#keep(current),
     // Check whether the loop has run too long without yielding to the event loop. A consumer without a group reads the
@@ -230,14 +225,16 @@ export class Consumer<K = RecordBytes | null, V = RecordBytes | null> {
     this.#slice = member?.slice ?? new TimeSlice(cluster.ports.clock)
     this.#batchLimit = new BatchLimit(cluster.ports.clock)
     this.#config = consumerConfig(options)
-    this.#inflationLimit = new InflationLimit(this.#config)
+    this.#buffer = new PrefetchBuffer(this.#config)
     const { topics = [] } = options
     this.#topics = new TopicMatcher(cluster, selectTopics(topics), this.#closing.signal, () =>
       this.#resolver.start(),
     )
     this.#isAssigned = !this.#topics.isEmpty
     this.#onClosed = () => onClosed(this)
-    this.#fetcher = new Fetcher(cluster, this.#config, String(nextConsumerId++), () => this.#progressed())
+    this.#fetcher = new Fetcher(cluster, this.#config, this.#buffer, String(nextConsumerId++), () =>
+      this.#progressed(),
+    )
     this.#resolver = new PositionResolver(cluster, this.#config, this.#topics, {
       fetcher: this.#fetcher,
       signal: this.#closing.signal,
@@ -298,8 +295,7 @@ export class Consumer<K = RecordBytes | null, V = RecordBytes | null> {
     for (const partition of this.#partitions) partition.jump(UNKNOWN)
     this.#isAssigned = true
     this.#partitions = assignments.map(
-      ({ topic, partition, from = this.#config.from }) =>
-        new AssignedPartition({ topic, partition }, from, this.#config.partitionBytesMax),
+      ({ topic, partition, from = this.#config.from }) => new AssignedPartition({ topic, partition }, from),
     )
     this.#resolver.restart()
   }
@@ -313,7 +309,7 @@ export class Consumer<K = RecordBytes | null, V = RecordBytes | null> {
     for (const { from } of assignments) if (from !== undefined) checkStart(from)
     for (const assignment of assignments) {
       const { from = this.#config.from } = assignment
-      this.#partitions.push(new AssignedPartition(assignment, from, this.#config.partitionBytesMax))
+      this.#partitions.push(new AssignedPartition(assignment, from))
     }
     this.#resolver.restart()
   }
@@ -343,7 +339,7 @@ export class Consumer<K = RecordBytes | null, V = RecordBytes | null> {
     this.#resolver.restart()
   }
 
-  /** Stops delivering these partitions (default: all) until `resume`. Prefetched records are kept. */
+  /** Stops delivering these partitions (default: all) until `resume`. Their prefetched records are kept while no other partition needs the memory. */
   pause(partitions: readonly TopicPartition[] = this.assignment): void {
     for (const { topic, partition } of partitions) this.#get(topic, partition).pause()
     if (this.#member === null) this.#resolver.learnTopicIds()
@@ -435,7 +431,7 @@ export class Consumer<K = RecordBytes | null, V = RecordBytes | null> {
         partition.inFlightOffset = Infinity
         if (current.index < current.batch.records.length) this.#keep(current)
         else partition.needsPromptFetch = true
-        this.#turnOwner = null
+        this.#chargeTurn(partition, this.#cluster.ports.clock.monotonicMs())
         this.#progressed()
       },
       backOff: (partition, delayMs) => this.#backOff(partition, delayMs),
@@ -485,6 +481,7 @@ export class Consumer<K = RecordBytes | null, V = RecordBytes | null> {
     signal: AbortSignal | undefined,
     isLeft: () => boolean,
     take: (found: DecodedRecords<K, V>) => T,
+    takenCount?: number,
   ): Promise<T | null> {
     for (;;) {
       if (this.#slice.isOver()) await this.#slice.pause()
@@ -497,7 +494,7 @@ export class Consumer<K = RecordBytes | null, V = RecordBytes | null> {
         await this.#yieldToEventLoop()
         continue
       }
-      const found = this.#find()
+      const found = this.#find(takenCount)
       if (found instanceof Promise) await found
       else if (found !== null) return take(found)
       else if (this.#hasEnded()) return null
@@ -521,29 +518,24 @@ export class Consumer<K = RecordBytes | null, V = RecordBytes | null> {
    * Returns the next records of the partition whose turn it is, or null if no partition has any. A returned promise
    * means that a codec is loading or that the loop must yield: await the promise, and call `#find` again.
    */
-  #find(): DecodedRecords<K, V> | Promise<unknown> | null {
+  #find(takenCount?: number): DecodedRecords<K, V> | Promise<unknown> | null {
     const nowMs = this.#slice.checkedAtMs
     const owner = this.#turnOwner
-    if (owner !== null && owner.leftover !== null && !owner.isStopped && nowMs < this.#turnEndMs)
-      return this.#read(owner)
+    this.#turnOwner = null
+    if (owner !== null) this.#chargeTurn(owner, nowMs)
     const count = this.#partitions.length
-    // A partition that had to wait for memory goes first, as step -1.
-    const admitted = this.#inflationLimit.takeFirst(this.#partitions, nowMs)
-    let inflatedBytes: number | undefined
-    for (let step = admitted === null ? 0 : -1; step < count; step++) {
-      const partition =
-        step < 0 ? admitted!.partition : this.#partitions[(this.#nextPartitionIndex + step) % count]!
-      if (partition.isStopped || this.#isDeferred(partition, nowMs)) continue
-      if (step >= 0 && mustInflate(partition)) {
-        inflatedBytes ??= waitingInflatedBytes(this.#partitions)
-        if (!this.#inflationLimit.admits(partition, inflatedBytes)) continue
-      }
+    // The running turn comes first, as step -1, and then the partitions with time left. A second pass gives out new turns.
+    for (let step = owner === null ? 0 : -1; step < 2 * count; step++) {
+      const index = (this.#nextPartitionIndex + step) % count
+      const partition = step < 0 ? owner! : this.#partitions[index]!
+      if (step >= count) partition.turnLeftMs = TURN_MS
+      if (partition.turnLeftMs <= 0 || partition.isStopped || this.#isDeferred(partition, nowMs)) continue
       let found: DecodedRecords<K, V> | Promise<unknown> | null
       try {
-        found = this.#read(partition, step < 0 ? admitted!.bytesMax : Infinity)
-        if (step < 0) this.#inflationLimit.onRead(nowMs, this.#cluster.ports.clock.monotonicMs())
+        found = this.#read(partition, takenCount)
       } catch (error) {
-        if (error === partition.error && this.#dropIfDeleted(partition.topic, error)) return this.#find()
+        if (error === partition.error && this.#dropIfDeleted(partition.topic, error))
+          return this.#find(takenCount)
         // Before throwing the error, let the partition's earlier records that are still being processed finish. The next read of
         // the partition throws the same error again.
         if (partition.taken?.isEmpty === false) {
@@ -554,17 +546,23 @@ export class Consumer<K = RecordBytes | null, V = RecordBytes | null> {
         throw error
       }
       if (found === null) continue
-      this.#nextPartitionIndex = (this.#nextPartitionIndex + step + 1) % count
+      if (step >= count) this.#nextPartitionIndex = (index + 1) % count
       if (found instanceof Promise) return found
       partition.deferral.end()
+      partition.part = found
+      partition.turnEndMs = nowMs + partition.turnLeftMs
       this.#turnOwner = partition
-      this.#turnEndMs = nowMs + TURN_MS
       return found
     }
-    // Search again if skipping an unreadable record has freed memory. Other partitions may have been passed over above for lack
-    // of memory to decompress a batch.
-    const hasFreed = inflatedBytes !== undefined && waitingInflatedBytes(this.#partitions) < inflatedBytes
-    return hasFreed ? this.#find() : null
+    return null
+  }
+
+  /** Deducts the time since the partition's records were handed out, and frees their memory if all are delivered. */
+  #chargeTurn(partition: AssignedPartition, nowMs: number): void {
+    partition.turnLeftMs = partition.turnEndMs - nowMs
+    if (partition.part === null || partition.part.index < partition.part.batch.records.length) return
+    if (partition.part.chunk.isRead) this.#fetcher.schedule()
+    partition.part = null
   }
 
   #isDeferred({ deferral }: AssignedPartition, nowMs: number): boolean {
@@ -579,19 +577,10 @@ export class Consumer<K = RecordBytes | null, V = RecordBytes | null> {
    * Decodes the next records of one partition, or returns null if the partition has none. A returned promise means that
    * a codec is loading or that the loop must yield: await the promise, and call `#read` again.
    */
-  #read(
-    partition: AssignedPartition,
-    inflatedBytesMax = Infinity,
-  ): DecodedRecords<K, V> | Promise<unknown> | null {
+  #read(partition: AssignedPartition, takenCount?: number): DecodedRecords<K, V> | Promise<unknown> | null {
     const { leftover } = partition
     partition.leftover = null
-    if (leftover !== null) {
-      // `leftover` holds records that were decoded earlier, but not delivered. If their chunk is fully decoded,
-      // clearing `partition.leftover` above has stopped the chunk from counting towards `prefetchBytesMax`. Let the
-      // fetcher use the freed space.
-      if (leftover.chunk.isRead) this.#fetcher.schedule()
-      return leftover as DecodedRecords<K, V>
-    }
+    if (leftover !== null) return leftover as DecodedRecords<K, V>
     for (let chunk = partition.currentChunk(); chunk !== null; chunk = partition.currentChunk()) {
       if (chunk.badRecord !== null) {
         const isFinished = this.#member?.hasFinished(chunk, chunk.badRecord.record.offset) === true
@@ -606,8 +595,14 @@ export class Consumer<K = RecordBytes | null, V = RecordBytes | null> {
       const missing = chunk.findMissingCodec(this.#codecs)
       if (missing !== null) return this.#load(missing, partition)
       if (partition.taken !== null) chunk.detach()
-      const records = chunk.read(this.#config, this.#codecs, Infinity, inflatedBytesMax)
-      partition.partInflatedBytes = chunk.partInflated.size
+      const bytesMax = chunk.isCompressed
+        ? this.#buffer.makeRoomToInflate(partition, this.#partitions)
+        : Infinity
+      // Records that are delivered at once need no room in the buffer.
+      const records =
+        bytesMax !== Infinity && takenCount !== undefined
+          ? chunk.read(this.#config, this.#codecs, takenCount)
+          : chunk.read(this.#config, this.#codecs, Infinity, bytesMax)
       this.#wakeUpFor(chunk)
       if (chunk.isRead) {
         this.#bytesSinceYield += chunk.size

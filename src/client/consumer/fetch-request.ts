@@ -41,18 +41,18 @@ export interface FetchParameters {
   readonly guessedOffset: number | null
 }
 
-/** Groups partitions by topic. The topics must be in the metadata cache. */
+/** Groups neighbouring partitions by topic, which keeps the order in which the broker serves them. The topics must be in the metadata cache. */
 export function topicsOf(
   cluster: Cluster,
   partitions: readonly AssignedPartition[],
 ): readonly RequestedTopic[] {
-  const topics = new Map<string, { info: TopicInfo; partitions: AssignedPartition[] }>()
+  const topics: { info: TopicInfo; partitions: AssignedPartition[] }[] = []
   for (const partition of partitions) {
-    const known = topics.get(partition.topic)
-    if (known !== undefined) known.partitions.push(partition)
-    else topics.set(partition.topic, { info: cluster.findTopic(partition.topic)!, partitions: [partition] })
+    const last = topics.at(-1)
+    if (last?.info.name === partition.topic) last.partitions.push(partition)
+    else topics.push({ info: cluster.findTopic(partition.topic)!, partitions: [partition] })
   }
-  return [...topics.values()]
+  return topics
 }
 
 export function fetchRequest(

@@ -13,6 +13,7 @@ import { errorByCode } from '../../protocol/errors.ts'
 import { findCutBatchSize } from '../../records/fetched-batches.ts'
 import { nameOf, fetchLocation, type AssignedPartition } from './assigned-partition.ts'
 import { backoffMs } from '../../base/backoff.ts'
+import { groupBy } from '../../base/group-by.ts'
 import { brokerError, ClientError, errorAt } from '../client-error.ts'
 import type { BrokerLink } from '../cluster/broker-link.ts'
 import type { Cluster } from '../cluster/cluster.ts'
@@ -55,6 +56,10 @@ export interface RequestedPartition {
 }
 
 export interface SentFetch {
+  /** The size limit of the response, in bytes. */
+  readonly maxBytes: number
+  /** The requested topics, with their metadata at the time when the request was sent. */
+  readonly topics: readonly RequestedTopic[]
   readonly requested: readonly RequestedPartition[]
   readonly sendsRack: boolean
   /** The guessed start offset of a pipelined fetch (see offset-guess.ts); null for an ordinary fetch. */
@@ -70,29 +75,36 @@ export class FetchResponses {
   guard: FetchGuard | null = null
   readonly #cluster: Cluster
   readonly #config: ResponseConfig
+  #responseCount = 0
 
   constructor(cluster: Cluster, config: ResponseConfig) {
     this.#cluster = cluster
     this.#config = config
   }
 
+  /** @param shareBytes - The most that a partition may hold afterwards. Records beyond that are fetched again later. */
   apply(
     response: ResponseOf<'Fetch'>,
-    topics: readonly RequestedTopic[],
     fetch: SentFetch,
     link: BrokerLink,
     sentMs: number,
+    shareBytes: number,
   ): void {
     const nowMs = this.#cluster.ports.clock.monotonicMs()
-    const requested = new Map(fetch.requested.map((each) => [each.partition, each]))
+    const requested = groupBy(fetch.requested, ({ partition }) => partition.partition)
+    const infos = new Map(
+      fetch.topics.flatMap(({ info }) => [[info.name, info] as const, [info.topicId, info] as const]),
+    )
+    let unusedBytes = response.throttleTimeMs > 0 ? 0 : fetch.maxBytes
     let mustRefresh = false
+    this.#responseCount++
     for (const topic of response.responses) {
-      const found = topics.find(({ info }) =>
-        topic.topic === '' ? info.topicId === topic.topicId : info.name === topic.topic,
-      )
+      const info = infos.get(topic.topic === '' ? topic.topicId : topic.topic)
+      if (info === undefined) continue
       for (const one of topic.partitions) {
-        const partition = found?.partitions.find((candidate) => candidate.partition === one.partitionIndex)
-        const sent = partition && requested.get(partition)
+        const sent = requested.get(one.partitionIndex)?.find((each) => each.partition.topic === info.name)
+        const partition = sent?.partition
+        unusedBytes -= one.records?.length ?? 0
         if (partition === undefined || sent?.generation !== partition.generation) continue
         if (fetch.guessedOffset !== null) {
           // This fetch was pipelined from a guessed offset. Use its records only if they continue the log without a
@@ -104,15 +116,16 @@ export class FetchResponses {
           const isUsable = one.errorCode === 0 && partition.error === null && !this.#isOversized(one)
           if (!partition.guess.continues(isUsable ? one.records : null, partition)) continue
         }
-        if (this.#handleRecreatedTopic(partition, found!.info, one)) continue
+        if (this.#handleRecreatedTopic(partition, info, one)) continue
         if (fetch.sendsRack && this.#handleRedirect(sent, one, nowMs)) continue
         if (one.errorCode === 0 && this.guard?.admits(partition, one) === false)
           this.backOff(partition, nowMs)
         else if (one.errorCode === 0) {
-          this.#bufferRecords(partition, one)
+          this.#bufferRecords(partition, one, shareBytes)
+          this.#noteLag(partition, one, unusedBytes < fetch.maxBytes ? unusedBytes : 0)
           this.guard?.onFetched(partition, one, sentMs)
         } else {
-          const { topicId } = found!.info
+          const { topicId } = info
           const fetched = { topic: partition.topic, topicId, partition: partition.partition }
           const hasLearnedLeader = this.#cluster.learnLeader(
             fetched,
@@ -176,7 +189,20 @@ export class FetchResponses {
     return false
   }
 
-  #bufferRecords(partition: AssignedPartition, one: PartitionResponse): void {
+  /** @param unusedBytes - The room that a response with records of earlier partitions had left for this one. */
+  #noteLag(partition: AssignedPartition, one: PartitionResponse, unusedBytes: number): void {
+    const { isReadCommitted, partitionBytesMax } = this.#config
+    const endOffset = isReadCommitted && one.lastStableOffset >= 0 ? one.lastStableOffset : one.highWatermark
+    const { isBehind: wasBehind, fetchBytesMax } = partition
+    partition.isBehind = partition.fetchOffset < endOffset
+    partition.isLive ||= !partition.isBehind
+    if (!partition.isBehind) partition.batchBytes = 0
+    // A broker leaves out a batch that exceeds the partition's limit, unless it comes first in the response.
+    else if (wasBehind && !one.records?.length && unusedBytes >= fetchBytesMax)
+      partition.batchBytes = Math.max(partition.batchBytes, Math.min(2 * fetchBytesMax, partitionBytesMax))
+  }
+
+  #bufferRecords(partition: AssignedPartition, one: PartitionResponse, shareBytes: number): void {
     partition.failureCount = 0
     partition.unknownSinceMs = Infinity
     // Never lower the high watermark. A new leader can briefly report a lower one than its predecessor, but committed
@@ -198,10 +224,9 @@ export class FetchResponses {
           fetchLocation(partition),
         )
       }
-      partition.fetchBytesMax = Math.max(partition.fetchBytesMax, partialBatchSize)
+      partition.batchBytes = partialBatchSize
       return
     }
-    partition.fetchBytesMax = this.#config.partitionBytesMax
     const aborted = this.#config.isReadCommitted ? (one.abortedTransactions ?? []) : null
     try {
       const { topic, fetchOffset } = partition
@@ -213,8 +238,12 @@ export class FetchResponses {
         partition.highWatermark,
         aborted,
       )
-      partition.chunks.push(chunk)
       this.#cluster.monitor.counters.consumer.bytes += chunk.size
+      partition.batchBytes = chunk.batchBytes
+      if (partition.fetchedBytes + chunk.size > shareBytes) return
+      partition.chunks.push(chunk)
+      partition.servedIndex = this.#responseCount
+      partition.isLive = false
       partition.bufferedBytes += chunk.size
       partition.fetchOffset = chunk.nextFetchOffset
       partition.lastFetchedEpoch = chunk.lastLeaderEpoch

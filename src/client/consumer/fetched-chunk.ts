@@ -12,6 +12,8 @@
  */
 import { Deque } from '../../base/deque.ts'
 import { markConsumed } from '../consumed-conditions.ts'
+import { excerptOf } from '../../records/batch-excerpt.ts'
+import { splitBatches } from '../../records/fetched-batches.ts'
 import {
   attributesAt,
   baseOffsetAt,
@@ -99,6 +101,11 @@ export class FetchedChunk {
   /** The leader epoch of the last complete batch; -1 if there is none. */
   readonly lastLeaderEpoch: number
   readonly epochs: EpochStart[] = []
+  /** The size of the largest batch. */
+  readonly batchBytes: number = 0
+  readonly isCompressed: boolean = false
+  /** Whether `excerpt` has nothing more to gain. */
+  isLeast = false
   bytes: Uint8Array
   /** The byte position at which the complete batches end. A partial batch may follow. */
   readonly #end: number
@@ -110,6 +117,8 @@ export class FetchedChunk {
   #batchInflatedBytes = 0
   /** Whether `#batch` holds only some of the batch's records. The batch is then opened again for the others. */
   #isBatchCut = false
+  /** The rest of a cut batch, which saves decompressing it again until `deflate` is called. */
+  #uncut: { readonly cursor: RecordCursor; readonly size: number } | null = null
   #partInflated = { size: 0 }
   #failure: ClientError | null = null
   #badRecord: BadRecord | null = null
@@ -125,10 +134,9 @@ export class FetchedChunk {
   #settling: Deque<Settling> | null = null
   /** The offset after the last record that was read. Records below it are skipped. */
   #nextOffset: number
-  /**
-   * The aborted transactions that reading has not reached yet, sorted by first offset. Null with `read_uncommitted`.
-   */
+  /** The aborted transactions, sorted by first offset, and how many of them reading has reached. Null with `read_uncommitted`. */
   readonly #aborted: AbortedTransaction[] | null
+  #abortedCount = 0
   readonly #abortedProducers = new Set<number>()
 
   /**
@@ -171,6 +179,8 @@ export class FetchedChunk {
       if (epoch !== lastLeaderEpoch || position === 0)
         this.epochs.push({ epoch, offset: baseOffsetAt(bytes, position) })
       lastLeaderEpoch = epoch
+      this.batchBytes = Math.max(this.batchBytes, size)
+      this.isCompressed ||= codecId(attributesAt(bytes, position)) !== UNCOMPRESSED
       position += size
     }
     this.#end = position
@@ -195,10 +205,9 @@ export class FetchedChunk {
     return this.#settling === null ? this.#batchInflatedBytes : this.#partInflated.size
   }
 
-  /** @internal Whether the next `read` begins by decompressing a batch. */
-  get mustInflate(): boolean {
-    if (this.#batch !== null || this.#settling !== null || this.#position >= this.#end) return false
-    return codecId(attributesAt(this.bytes, this.#position)) !== UNCOMPRESSED
+  /** @internal The size of the decompressed batch from which the last `read` has copied its records. */
+  get uncutBytes(): number {
+    return this.#uncut?.size ?? 0
   }
 
   /** The offset after all records that have been returned or skipped so far. */
@@ -256,6 +265,36 @@ export class FetchedChunk {
     if (2 * this.size >= this.bytes.buffer.byteLength) return
     this.bytes = new Uint8Array(this.bytes)
     runtime.preventTransfer?.(this.bytes.buffer)
+  }
+
+  /**
+   * @internal Returns a chunk with a copy of the records from `startOffset` on: the batches that fit `bytesMax`. Unless that is 0, it
+   * has at least half of the first batch.
+   */
+  excerpt(startOffset: number, bytesMax: number): FetchedChunk {
+    const { topic, partition, highWatermark } = this
+    const scan = new FetchedChunk(topic, partition, this.bytes, startOffset, 0, this.#aborted)
+    const kept: Uint8Array[] = []
+    let size = 0
+    for (const batch of splitBatches(this.bytes)) {
+      if (scan.#isSkipped(batch) || lastOffsetAt(batch, 0) < startOffset) continue
+      if (bytesMax === 0 || (size > 0 && size + batch.length > bytesMax)) break
+      kept.push(size > 0 ? batch : excerptOf(batch, startOffset, Math.max(bytesMax, batch.length / 2)))
+      size += kept.at(-1)!.length
+      if (lastOffsetAt(kept.at(-1)!, 0) < lastOffsetAt(batch, 0)) break
+    }
+    const bytes = new Uint8Array(size)
+    for (const batch of kept.reverse()) bytes.set(batch, (size -= batch.length))
+    return new FetchedChunk(topic, partition, bytes, startOffset, highWatermark, null)
+  }
+
+  /** @internal Frees the rest of a cut batch, and the open batch too if `closes`. A later `read` decompresses it again. */
+  deflate(closes: boolean): void {
+    this.#uncut = null
+    if (!closes || this.#batchInflatedBytes === 0) return
+    this.#isBatchCut = true
+    this.#isRecordHeld = false
+    this.#endBatch()
   }
 
   /** Returns the compression codec that must be loaded before the next batch can be read, or null. */
@@ -319,7 +358,8 @@ export class FetchedChunk {
    * would copy more records.
    */
   #wouldSplitInflated(count: number): boolean {
-    return this.mustInflate && recordCountAt(this.bytes, this.#position) > count
+    const isCompressed = codecId(attributesAt(this.bytes, this.#position)) !== UNCOMPRESSED
+    return isCompressed && recordCountAt(this.bytes, this.#position) > count
   }
 
   /** Opens the next batch for reading, or skips it if it is a control batch or was aborted. */
@@ -330,14 +370,15 @@ export class FetchedChunk {
       this.#endBatch()
       return
     }
-    const whole = readRecords(batch, codecs, { checksCrc, Bytes: runtime.Bytes })
-    const wholeBytes = whole.unreadBytes
+    const whole = this.#uncut?.cursor ?? readRecords(batch, codecs, { checksCrc, Bytes: runtime.Bytes })
+    const wholeBytes = this.#uncut?.size ?? whole.unreadBytes
     if (baseOffsetAt(batch, 0) < this.#nextOffset) whole.skipTo(this.#nextOffset)
     this.#batch = whole
     if (codecId(attributesAt(batch, 0)) === UNCOMPRESSED) return
     if (wholeBytes > keptBytesMax) this.#batch = whole.copyNext(batch, keptBytesMax)
     runtime.preventTransfer?.(this.#batch.buffer)
     this.#isBatchCut = this.#batch.remaining < whole.remaining
+    this.#uncut = this.#isBatchCut ? { cursor: whole, size: wholeBytes } : null
     this.#batchInflatedBytes = this.#batch === whole ? wholeBytes : this.#batch.unreadBytes
     this.#partInflated.size += this.#batchInflatedBytes
   }
@@ -455,9 +496,11 @@ export class FetchedChunk {
     const attributes = attributesAt(batch, 0)
     if (this.#aborted === null) return isControl(attributes)
     const lastOffset = lastOffsetAt(batch, 0)
-    while (this.#aborted.length > 0 && this.#aborted[0]!.firstOffset <= lastOffset) {
-      this.#abortedProducers.add(this.#aborted.shift()!.producerId)
-    }
+    while (
+      this.#abortedCount < this.#aborted.length &&
+      this.#aborted[this.#abortedCount]!.firstOffset <= lastOffset
+    )
+      this.#abortedProducers.add(this.#aborted[this.#abortedCount++]!.producerId)
     const producerId = producerIdAt(batch, 0)
     if (isControl(attributes)) {
       if (readControlRecord(batch)?.type === CONTROL_TYPES.ABORT) this.#abortedProducers.delete(producerId)

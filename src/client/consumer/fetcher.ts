@@ -16,9 +16,9 @@
  * because the rack ID applies to a whole request.
  *
  * Invariants:
- * - Fetches are sent only while the buffered plus requested bytes are below `prefetchBytesMax`. The last fetch may
- *   exceed that limit by `partitionBytesMax`, or by one larger batch. Two exceptions keep partitions from starving: see
- *   `#isStarved` and `#mayOverdraw`.
+ * - A partition fetches what `PrefetchBuffer` allows it.
+ * - A broker fills a response in the order of the request. That order alternates between two: the partitions that have gone longest
+ *   without records come first, or those that had caught up do. So neither kind can keep the other out of two responses in a row.
  * - A partition has at most one fetch in flight for its current position, plus one guess behind that fetch.
  * - The response to a fetch from before a seek is dropped.
  */
@@ -41,6 +41,7 @@ import {
 import { CUT_OFF_CHECK_MS } from '../cluster/metadata-updater.ts'
 import { hasNewLeader } from '../cluster/stale-metadata.ts'
 import { hasTopicId } from '../cluster/topic-info.ts'
+import type { PrefetchBuffer } from './prefetch-buffer.ts'
 import { FetchResponses, type FetchGuard, type SentFetch } from './fetch-responses.ts'
 
 /**
@@ -49,6 +50,8 @@ import { FetchResponses, type FetchGuard, type SentFetch } from './fetch-respons
  * connection for that fetch soon.
  */
 const FULL_BUFFER_WAIT_MS = 10
+/** The same while there is no room to read ahead. The application then has other records to process. */
+const NO_ROOM_WAIT_MS = 100
 
 /**
  * The number of fetch connections (lanes) per broker: one for regular fetches, and one for fetches that cannot wait
@@ -57,59 +60,30 @@ const FULL_BUFFER_WAIT_MS = 10
 const LANE_COUNT = 2
 
 /**
- * A partition is fetched while its buffered bytes are below this multiple of `partitionBytesMax`. With a multiple of 1,
- * the broker would be idle while the application reads, and the application would be idle while the broker works.
- */
-const PARTITION_FETCHES_AHEAD = 2
-
-/**
  * The size limit of one fetch over all partitions, in bytes; the broker may exceed it by one batch. Larger responses do
  * not fit into the CPU caches. With 100-byte records from six partitions, a million records cost 0.20 CPU seconds at a
  * limit of 4 MiB, and 0.25 at 12 MiB.
  */
 const FETCH_BYTES_MAX = 4 * 1024 * 1024
 
-/**
- * How long the prefetch buffer must stay full, in ms, before the fetcher may exceed `prefetchBytesMax`. Each partition
- * without buffered records may then fetch one batch. The bytes beyond the limit are called the overdraft. Without the
- * overdraft, the backlog of busy partitions could keep a slow application from receiving the records of a quiet
- * partition.
- */
-const FULL_MS_MAX = 250
-/**
- * A partition with more unfetched records than this has a backlog. Such a partition may use only a part of the
- * overdraft: the bytes that `#mayOverdraw` allows beyond `prefetchBytesMax`. The rest is kept for partitions
- * that are nearly caught up.
- */
-export const BACKLOG_RECORDS = 100
-
 type FetcherConfig = Pick<
   ConsumerConfig<never, never>,
-  | 'isReadCommitted'
-  | 'maxWaitMs'
-  | 'minBytes'
-  | 'onOutOfRange'
-  | 'partitionBytesMax'
-  | 'prefetchBytesMax'
-  | 'rack'
+  'isReadCommitted' | 'maxWaitMs' | 'minBytes' | 'onOutOfRange' | 'partitionBytesMax' | 'rack'
 >
 
 /** The partitions to request in one fetch. */
 interface PlannedFetch {
+  readonly nodeId: number
   readonly partitions: AssignedPartition[]
-  /**
-   * Whether the request includes the rack ID. A follower may then serve it, and the leader may redirect it to a closer
-   * replica.
-   */
+  /** As in `FetchParameters`. */
   readonly sendsRack: boolean
 }
 
 interface InFlightFetch extends SentFetch {
-  /** The size limit of the response, in bytes. It is reserved in the prefetch budget. */
-  readonly maxBytes: number
-  readonly isOverdraft: boolean
-  /** The requested topics, with their metadata at the time when the request was sent. */
-  readonly topics: readonly RequestedTopic[]
+  /** The memory that the fetch has borrowed. A fetch that may wait for records borrows none. */
+  readonly reservedBytes: number
+  readonly nodeId: number
+  readonly maxWaitMs: number
   /** Whether the fetch has completed or was abandoned. A response that arrives later is ignored. */
   isDropped: boolean
   /**
@@ -128,13 +102,9 @@ export class Fetcher {
   readonly #onProgress: () => void
   #partitions: readonly AssignedPartition[] = []
   readonly #inFlight = new Map<BrokerLink, InFlightFetch>()
-  /**
-   * The index of the partition that the next round of fetches considers first. It rotates, so that no partition is
-   * starved.
-   */
-  #firstPartitionIndex = 0
-  /** When the prefetch buffer became full, on the monotonic clock; Infinity while the buffer has space. */
-  #fullSinceMs = Infinity
+  readonly #buffer: PrefetchBuffer
+  /** The brokers whose next fetch begins with the partitions that had caught up. */
+  readonly #liveFirst = new Set<number>()
   #isScheduled = false
   #isClosed = false
   /** Schedules the next round of fetches when a backoff or the wait for buffer space ends. */
@@ -146,7 +116,14 @@ export class Fetcher {
    * @param name - A unique name that separates this fetcher's connections from those of other fetchers.
    * @param onProgress - Called after a fetch has completed or failed, so that the consumer checks its partitions again.
    */
-  constructor(cluster: Cluster, config: FetcherConfig, name: string, onProgress: () => void) {
+  constructor(
+    cluster: Cluster,
+    config: FetcherConfig,
+    buffer: PrefetchBuffer,
+    name: string,
+    onProgress: () => void,
+  ) {
+    this.#buffer = buffer
     this.#cluster = cluster
     this.#alarm = new Alarm(cluster.ports.clock, () => this.schedule())
     this.#config = config
@@ -211,32 +188,23 @@ export class Fetcher {
     if (this.#isSuspended) return
     const nowMs = this.#cluster.ports.clock.monotonicMs()
     this.#leaveSilentReplicas()
+    const buffer = this.#buffer
+    buffer.measure(this.#partitions)
+    // A guard relies on fetched records being delivered.
+    if (this.#responses.guard === null) this.#alarm.set(buffer.reclaim(this.#partitions, nowMs))
+    for (const { reservedBytes, next } of this.#inFlight.values())
+      buffer.reserve(reservedBytes + (next?.reservedBytes ?? 0))
     this.#freeLaneForPromptFetch(nowMs)
-    const count = this.#partitions.length
     const plans = new Map<BrokerLink, PlannedFetch>()
-    let brokersWithFullBuffers: Set<number> | undefined
-    const aheadBytesMax = PARTITION_FETCHES_AHEAD * this.#config.partitionBytesMax
-    let budgetBytes = this.#config.prefetchBytesMax
-    let inflatedBytes = 0
-    for (const partition of this.#partitions) {
-      budgetBytes -= partition.heldBytes
-      inflatedBytes += partition.inflatedBytes
-    }
-    for (const { maxBytes, next } of this.#inFlight.values()) budgetBytes -= maxBytes + (next?.maxBytes ?? 0)
-    if (budgetBytes <= 0 && this.#isStarved()) budgetBytes = this.#config.partitionBytesMax
-    this.#fullSinceMs = budgetBytes > 0 ? Infinity : Math.min(this.#fullSinceMs, nowMs)
-    const isOverdrawn = nowMs >= this.#fullSinceMs + FULL_MS_MAX
+    const brokersWithFullBuffers = new Set<number>()
     let mustRefresh = false
     const lanesByNode = new Map<number, readonly BrokerLink[] | null>()
-    for (let index = 0; index < count; index++) {
-      const partition = this.#partitions[(this.#firstPartitionIndex + index) % count]!
-      if (!canBeFetched(partition)) continue
-      if (
-        partition.bufferedBytes >= aheadBytesMax ||
-        (isOverdrawn && !this.#mayOverdraw(partition, -budgetBytes - inflatedBytes))
-      ) {
-        brokersWithFullBuffers ??= new Set()
-        brokersWithFullBuffers.add(sourceOf(this.#cluster, partition, nowMs))
+    for (const partition of this.#partitions
+      .filter(canBeFetched)
+      .sort((a, b) => a.servedIndex - b.servedIndex)) {
+      const nodeId = sourceOf(this.#cluster, partition, nowMs)
+      if (buffer.limitOf(partition) === 0) {
+        brokersWithFullBuffers.add(nodeId)
         continue
       }
       if (partition.notBeforeMs > nowMs) {
@@ -245,7 +213,6 @@ export class Fetcher {
       }
       let lanes: readonly BrokerLink[] | null = null
       if (this.#hasExpectedTopicId(partition)) {
-        const nodeId = sourceOf(this.#cluster, partition, nowMs)
         lanes = lanesByNode.get(nodeId) ?? this.#lanesTo(nodeId)
         lanesByNode.set(nodeId, lanes)
       }
@@ -263,7 +230,7 @@ export class Fetcher {
       const link = lanes.find(isFree)
       if (link === undefined) continue
       const plan = plans.get(link)
-      if (plan === undefined) plans.set(link, { partitions: [partition], sendsRack })
+      if (plan === undefined) plans.set(link, { nodeId, partitions: [partition], sendsRack })
       else plan.partitions.push(partition)
     }
     if (mustRefresh) this.#cluster.metadata.updateSoon('no leader')
@@ -271,41 +238,15 @@ export class Fetcher {
     // leader. A leader that is cut off from the controller can be replaced without knowing it. That old leader still
     // responds without an error if the fetch has no wait time, or if any requested partition has records.
     if (plans.size > 0) this.#cluster.metadata.keepFresh(nowMs, CUT_OFF_CHECK_MS)
-    this.#firstPartitionIndex = count === 0 ? 0 : (this.#firstPartitionIndex + 1) % count
-    for (const [link, plan] of plans) {
-      if (isOverdrawn) {
-        // A limit of 1 byte fetches a single batch, because a broker returns the first batch regardless of the limit.
-        this.#fetch(link, plan, 1, Math.min(FULL_MS_MAX, this.#config.maxWaitMs), nowMs, true)
-        continue
-      }
-      if (budgetBytes <= 0) {
-        this.#alarm.set(Math.min(this.#fullSinceMs, nowMs) + FULL_MS_MAX)
-        // The buffer is full. When the application consumes records, the consumer schedules the next round.
-        return
-      }
-      let requestedBytes = 0
-      let largest = 0
-      for (const { fetchBytesMax } of plan.partitions) {
-        requestedBytes += fetchBytesMax
-        largest = Math.max(largest, fetchBytesMax)
-      }
-      const bytesMax = Math.min(budgetBytes, requestedBytes, FETCH_BYTES_MAX)
-      budgetBytes -= bytesMax
-      const { maxWaitMs } = this.#config
-      const hasFullBuffers =
-        brokersWithFullBuffers?.has(sourceOf(this.#cluster, plan.partitions[0]!, nowMs)) === true
-      const isBrief = hasFullBuffers || plan.partitions.some(needsTopicId)
-      const waitMs = isBrief ? Math.min(FULL_BUFFER_WAIT_MS, maxWaitMs) : maxWaitMs
-      this.#fetch(link, plan, Math.max(bytesMax, largest), waitMs, nowMs)
-    }
+    for (const [link, plan] of plans) this.#fetch(link, plan, brokersWithFullBuffers.has(plan.nodeId), nowMs)
     if (this.#config.rack !== null) return
     for (const [link, fetch] of this.#inFlight) {
-      const offset = fetch.maxBytes <= budgetBytes ? this.#findGuess(link, fetch, nowMs) : null
+      const offset = fetch.maxBytes <= buffer.aheadBytes ? this.#findGuess(link, fetch, nowMs) : null
       if (offset === null) continue
-      budgetBytes -= fetch.maxBytes
+      buffer.reserve(fetch.maxBytes)
       const topics = topicsOf(this.#cluster, [fetch.requested[0]!.partition])
-      fetch.next = { ...fetch, topics, guessedOffset: offset }
-      this.#send(link, fetch.next, 0)
+      fetch.next = { ...fetch, topics, guessedOffset: offset, reservedBytes: fetch.maxBytes, maxWaitMs: 0 }
+      this.#send(link, fetch.next)
     }
   }
 
@@ -323,8 +264,7 @@ export class Fetcher {
     )
       return null
     // Do not pipeline another fetch if the partition's buffer will be full once the fetch in flight has returned.
-    if (bufferedBytes + fetch.maxBytes >= PARTITION_FETCHES_AHEAD * this.#config.partitionBytesMax)
-      return null
+    if (bufferedBytes + fetch.maxBytes >= 2 * this.#config.partitionBytesMax) return null
     const offset = partition.guess.findNext(
       Math.min(fetch.guessedOffset ?? Infinity, fetchOffset),
       highWatermark,
@@ -341,56 +281,20 @@ export class Fetcher {
   }
 
   /**
-   * Whether no fetch is in flight and all buffered data belongs to paused or otherwise stopped partitions. The
-   * application then has no records to consume, so no buffer space will become free. In that case `#fetchAll` fetches
-   * another `partitionBytesMax` for the other partitions, even if `prefetchBytesMax` is used up.
-   */
-  #isStarved(): boolean {
-    return (
-      this.#inFlight.size === 0 &&
-      this.#partitions.every(({ isStopped, heldBytes }) => isStopped || heldBytes === 0)
-    )
-  }
-
-  /**
-   * Whether a partition may fetch one batch although the prefetch buffer is full. Both of these must hold:
-   * - The partition has no data in memory.
-   * - `overdraftBytes` is below the larger of `prefetchBytesMax` and 2 x `partitionBytesMax`. An ordinary fetch may already
-   *   have exceeded the budget by `partitionBytesMax`. A partition with more than `BACKLOG_RECORDS` unfetched records gets only half of
-   *   what remains after that.
-   *
-   * @param overdraftBytes - The bytes that the whole consumer has buffered or requested beyond `prefetchBytesMax`.
-   *   Decompressed bytes do not count: they have their own limit, and would leave no overdraft for partitions with a backlog.
-   */
-  #mayOverdraw(
-    { heldBytes, highWatermark, fetchOffset }: AssignedPartition,
-    overdraftBytes: number,
-  ): boolean {
-    const { prefetchBytesMax, partitionBytesMax } = this.#config
-    const limit = Math.max(prefetchBytesMax, 2 * partitionBytesMax)
-    const backlogLimit = (limit + partitionBytesMax) / 2
-    return (
-      heldBytes === 0 &&
-      overdraftBytes < (highWatermark - fetchOffset > BACKLOG_RECORDS ? backlogLimit : limit)
-    )
-  }
-
-  /**
    * Frees a connection for each partition whose next fetch is urgent (`needsPromptFetch`), for example after a seek. If
    * both connections to the partition's broker are busy, the fetch on the second connection is abandoned. The
    * partitions of the abandoned fetch are requested again.
    *
-   * A partition that has caught up instead waits for a fetch of the overdraft, which takes at most `FULL_MS_MAX`. Such fetches leave
-   * out most partitions, so both lanes are often busy, and each record of a quiet partition could cost a new connection.
+   * A partition that has caught up instead waits for a brief fetch. Such fetches leave out most partitions, so both lanes are often
+   * busy, and each record of a quiet partition could cost a new connection.
    */
   #freeLaneForPromptFetch(nowMs: number): void {
     for (const partition of this.#partitions) {
       if (!partition.needsPromptFetch || !canBeFetched(partition) || partition.notBeforeMs > nowMs) continue
       const lanes = this.#lanesTo(sourceOf(this.#cluster, partition, nowMs))
       if (lanes === null || lanes.some((lane) => !this.#inFlight.has(lane))) continue
-      const hasCaughtUp =
-        partition.highWatermark !== UNKNOWN && partition.fetchOffset === partition.highWatermark
-      if (hasCaughtUp && lanes.some((lane) => this.#inFlight.get(lane)!.isOverdraft)) continue
+      const isBrief = (lane: BrokerLink): boolean => this.#inFlight.get(lane)!.maxWaitMs <= NO_ROOM_WAIT_MS
+      if (this.#buffer.limitOf(partition) === 0 || (!partition.isBehind && lanes.some(isBrief))) continue
       this.#abandon(lanes.at(-1)!)
     }
   }
@@ -443,14 +347,30 @@ export class Fetcher {
    * Sends a fetch, and records it as in flight. On an open connection the request is written before this method
    * returns, so that the broker can serve it while the application processes records.
    */
-  #fetch(
-    link: BrokerLink,
-    { partitions, sendsRack }: PlannedFetch,
-    maxBytes: number,
-    maxWaitMs: number,
-    nowMs: number,
-    isOverdraft = false,
-  ): void {
+  #fetch(link: BrokerLink, plan: PlannedFetch, omitsSome: boolean, nowMs: number): void {
+    const { nodeId, sendsRack } = plan
+    const buffer = this.#buffer
+    // The fetches to other brokers may have borrowed memory since this one was planned.
+    const partitions = plan.partitions.filter((one) => (one.fetchBytesMax = buffer.limitOf(one)) > 0)
+    if (partitions.length === 0) return
+    if (this.#liveFirst.has(nodeId)) partitions.sort((a, b) => Number(b.isLive) - Number(a.isLive))
+    let [ownBytes, borrowedBytes, largest, borrows] = [0, 0, 0, false]
+    for (const { fetchBytesMax, fetchedBytes, isBehind } of partitions) {
+      const own = Math.min(fetchBytesMax, Math.max(0, buffer.shareBytes - fetchedBytes))
+      ownBytes += own
+      borrowedBytes += fetchBytesMax - own
+      largest = Math.max(largest, fetchBytesMax)
+      borrows ||= isBehind && fetchBytesMax > own
+    }
+    const hasRoom = buffer.aheadBytes > 0
+    borrowedBytes = Math.min(borrowedBytes, hasRoom ? buffer.aheadBytes : Math.max(0, buffer.spareBytes))
+    const maxBytes = Math.max(largest, Math.min(ownBytes + borrowedBytes, FETCH_BYTES_MAX))
+    const reservedBytes = borrows ? maxBytes : 0
+    buffer.reserve(reservedBytes)
+    let { maxWaitMs } = this.#config
+    if (omitsSome || partitions.length < plan.partitions.length)
+      maxWaitMs = Math.min(maxWaitMs, hasRoom ? FULL_BUFFER_WAIT_MS : NO_ROOM_WAIT_MS)
+    if (partitions.some(needsTopicId)) maxWaitMs = Math.min(maxWaitMs, FULL_BUFFER_WAIT_MS)
     const requested = partitions.map((partition) => ({
       partition,
       generation: partition.generation,
@@ -461,7 +381,9 @@ export class Fetcher {
       topics: topicsOf(this.#cluster, partitions),
       requested,
       sendsRack,
-      isOverdraft,
+      reservedBytes,
+      nodeId,
+      maxWaitMs,
       guessedOffset: null,
       isDropped: false,
       next: null,
@@ -471,11 +393,10 @@ export class Fetcher {
       partition.inFlightGeneration = partition.generation
       partition.needsPromptFetch = false
     }
-    this.#send(link, fetch, maxWaitMs)
+    this.#send(link, fetch)
   }
 
-  #send(link: BrokerLink, fetch: InFlightFetch, maxWaitMs: number): void {
-    const { topics } = fetch
+  #send(link: BrokerLink, fetch: InFlightFetch): void {
     const sentMs = this.#cluster.ports.clock.wallTimeMs()
     const failed = (error: Error): void => {
       if (fetch.guessedOffset === null) this.#responses.requestFailed(fetch.requested, error)
@@ -484,7 +405,7 @@ export class Fetcher {
       else fetch.requested[0]!.partition.guess.forget()
     }
     const { ready } = link
-    const sendOn = (connection: ReadyLink) => this.#request(connection, topics, fetch, maxWaitMs)
+    const sendOn = (connection: ReadyLink) => this.#request(connection, fetch)
     const responding =
       ready !== null && ready.throttleMs() === 0
         ? sendOn(ready)
@@ -492,7 +413,7 @@ export class Fetcher {
     responding.then(
       (response) => {
         if (!this.#removeInFlight(link, fetch)) return
-        if (response.errorCode === 0) this.#responses.apply(response, topics, fetch, link, sentMs)
+        if (response.errorCode === 0) this.#apply(response, fetch, link, sentMs)
         else failed(brokerError('Cannot fetch', response.errorCode))
         if (response.throttleTimeMs > 0) this.#stopGuessing(link, fetch, response.throttleTimeMs)
         this.#progressed()
@@ -503,6 +424,17 @@ export class Fetcher {
         this.#progressed()
       },
     )
+  }
+
+  #apply(response: ResponseOf<'Fetch'>, fetch: InFlightFetch, link: BrokerLink, sentMs: number): void {
+    this.#buffer.measure(this.#partitions)
+    // A broker returns the first batch whatever its size, also to a fetch that has borrowed no memory.
+    const mayBorrow = fetch.reservedBytes > 0 || this.#buffer.spareBytes > 0
+    this.#responses.apply(response, fetch, link, sentMs, mayBorrow ? Infinity : this.#buffer.shareBytes)
+    const hasRecords = response.responses.some(({ partitions }) =>
+      partitions.some((one) => one.records?.length),
+    )
+    if (hasRecords && !this.#liveFirst.delete(fetch.nodeId)) this.#liveFirst.add(fetch.nodeId)
   }
 
   /**
@@ -545,21 +477,11 @@ export class Fetcher {
    *
    * @throws {ClientError} As `ReadyLink.request`.
    */
-  async #request(
-    ready: ReadyLink,
-    topics: readonly RequestedTopic[],
-    { maxBytes, sendsRack, guessedOffset }: InFlightFetch,
-    maxWaitMs: number,
-  ): Promise<ResponseOf<'Fetch'>> {
+  async #request(ready: ReadyLink, fetch: InFlightFetch): Promise<ResponseOf<'Fetch'>> {
+    const { topics, guessedOffset, maxWaitMs } = fetch
     const versionMax = topics.every(({ info }) => hasTopicId(info)) ? Infinity : LAST_VERSION_WITH_NAMES
     const version = ready.version('Fetch', versionMax)
-    const body = fetchRequest(this.#config, topics, {
-      version,
-      maxBytes,
-      maxWaitMs,
-      sendsRack,
-      guessedOffset,
-    })
+    const body = fetchRequest(this.#config, topics, { ...fetch, version })
     // Allow a pipelined fetch (one with a `guessedOffset`) the configured `maxWaitMs`, although its own `maxWaitMs` is
     // 0. Its response comes only after the response to the preceding fetch, which the broker may hold for that long.
     const expectedMs = guessedOffset === null ? maxWaitMs : this.#config.maxWaitMs

@@ -19,7 +19,7 @@ import type { TopicMatcher } from './topic-matcher.ts'
 
 type ResolverConfig = Pick<
   ConsumerConfig<never, never>,
-  'from' | 'isReadCommitted' | 'partitionBytesMax' | 'untilEnd'
+  'from' | 'isReadCommitted' | 'untilEnd'
 >
 
 /** The operations that the resolver needs from the consumer, which owns the assignment. */
@@ -200,8 +200,7 @@ export class PositionResolver {
    */
   #addPartitions(): void {
     const from = this.#hasFoundTopics ? 'beginning' : this.#config.from
-    for (const one of this.#newPartitions())
-      this.#host.add(new AssignedPartition(one, from, this.#config.partitionBytesMax))
+    for (const one of this.#newPartitions()) this.#host.add(new AssignedPartition(one, from))
   }
 
   lookUp(

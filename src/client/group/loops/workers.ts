@@ -17,7 +17,6 @@
  */
 import { onAbort } from '../../../base/on-abort.ts'
 import type { DecodedRecords } from '../../consumer/assigned-partition.ts'
-import { TURN_MS } from '../../consumer/consumer-loops.ts'
 import type { ConsumerRecord } from '../../consumer/consumer-options.ts'
 import type { InFlightWork, TopicPartitionState } from '../commits/progress.ts'
 import type { Step, UnfinishedCall } from '../failures/call-outcomes.ts'
@@ -136,7 +135,7 @@ export class Workers<K, V> {
     while (current.index < records.length) {
       if (slice.isOver()) await slice.pause()
       if (handover.isStopping || partition.isPaused || partition.generation !== generation) return
-      if (turnEndMs === Infinity) turnEndMs = slice.checkedAtMs + TURN_MS
+      if (turnEndMs === Infinity) turnEndMs = slice.checkedAtMs + partition.turnLeftMs
       else if (slice.checkedAtMs >= turnEndMs && this.#isFull) return
       let record = records[current.index]!
       const { offset, timestamp } = record

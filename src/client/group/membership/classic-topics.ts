@@ -3,7 +3,8 @@
  * evaluates patterns, so the member must notice new topics and partitions itself.
  */
 import { askAnyBroker } from '../../cluster/any-broker.ts'
-import { ClientError, toError } from '../../client-error.ts'
+import { errorCode } from '../../../protocol/errors.ts'
+import { brokerError, ClientError, toError } from '../../client-error.ts'
 import type { Cluster } from '../../cluster/cluster.ts'
 import type { SubscriptionFields } from '../group-options.ts'
 
@@ -16,6 +17,7 @@ const NAMES_INTERVAL_MS = 10_000
 const PATTERN_INTERVAL_MS = 30_000
 /** The timeout of a metadata lookup at one broker, in ms. It is short because a lookup delays the next heartbeat. */
 const LOOKUP_TIMEOUT_MS = 5_000
+const TOPIC_DENIED = errorCode('TOPIC_AUTHORIZATION_FAILED')
 
 interface Topic {
   readonly topicId: string
@@ -66,7 +68,7 @@ export class ClassicTopics {
    * Requests the metadata of the subscribed topics, and evaluates the patterns.
    *
    * @param others - Further topics to look up.
-   * @throws {ClientError} As `askAnyBroker`; `CLIENT_BAD_ARGUMENT`.
+   * @throws {ClientError} As `askAnyBroker`; `CLIENT_BAD_ARGUMENT`; `TOPIC_AUTHORIZATION_FAILED` for a topic that is subscribed by name.
    */
   async lookUp(
     subscription: SubscriptionFields,
@@ -76,12 +78,21 @@ export class ClassicTopics {
     const { ports, config } = this.#cluster
     const patterns = subscription.patterns.map((one) => (typeof one === 'string' ? fromRe2(one) : one))
     const names = [...new Set([...subscription.subscribedTopicNames, ...others])]
-    const topics = patterns.length > 0 ? null : names.map((name) => ({ name }))
-    const body = { topics, allowAutoTopicCreation: false }
     const options = { signal, timeoutMs: LOOKUP_TIMEOUT_MS }
-    const response = await askAnyBroker(this.#cluster, 'Metadata', () => body, options)
+    const describe = async (wanted: readonly string[] | null) => {
+      const body = { topics: wanted?.map((name) => ({ name })) ?? null, allowAutoTopicCreation: false }
+      return (await askAnyBroker(this.#cluster, 'Metadata', () => body, options)).topics
+    }
+    const topics = await describe(patterns.length > 0 ? null : names)
+    const named = subscription.subscribedTopicNames
+    // A list of all topics leaves out those that the user may not describe.
+    const missing =
+      patterns.length > 0 ? named.filter((name) => !topics.some((one) => one.name === name)) : []
+    for (const { name, errorCode: code } of missing.length > 0 ? await describe(missing) : topics)
+      if (code === TOPIC_DENIED && name !== null && named.includes(name))
+        throw brokerError(`Cannot subscribe to topic '${name}'`, code, null, { topic: name })
     this.#known = new Map()
-    for (const { name, topicId, isInternal, partitions } of response.topics)
+    for (const { name, topicId, isInternal, partitions } of topics)
       if (name !== null && partitions.length > 0)
         this.#known.set(name, { topicId, isInternal, partitionCount: partitions.length })
     const matching = [...this.#known]

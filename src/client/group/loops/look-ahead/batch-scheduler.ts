@@ -21,7 +21,7 @@ const FAILED_BYTES_FACTOR = 4
 
 /**
  * After a batch of one partition has timed out, that partition waits until the others have had no record for this long, in ms, or
- * for `handlerTimeoutMs`. Its next batch may hang too, and no other batch runs meanwhile.
+ * until its deferral ends (timed-out-records.ts). Its next batch may hang too, and no other batch runs meanwhile.
  */
 const QUIET_MS = 1_000
 
@@ -73,7 +73,13 @@ export class BatchScheduler<K, V> implements Scheduler<K, V> {
     const isFree = (window: PartitionWindow<K, V>): boolean => !window.isPaused && !blocked.has(window)
     let failedBytes = 0
     for (const window of blocked) if (!window.isPaused) failedBytes += window.heldBytes
-    const count = this.#collect(isFree, failedBytes < FAILED_BYTES_FACTOR * source.prefetchBytesMax)
+    const mayTake = failedBytes < FAILED_BYTES_FACTOR * source.prefetchBytesMax
+    let count = this.#collect(isFree, mayTake)
+    if (!this.#ports.timedOut.isEmpty) {
+      // The records that were just collected may be those of a partition that must wait.
+      this.#blockTimedOut(blocked)
+      count = this.#collect(isFree, mayTake)
+    }
     if (runningCount > 0 || count === 0) return null
     const free = [...this.#collected].filter(([window]) => isFree(window))
     if (count < recordsMax) {

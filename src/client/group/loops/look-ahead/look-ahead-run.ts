@@ -243,7 +243,7 @@ export class LookAheadRun<K, V> {
       this.#scheduler.finished(call)
     } else {
       const nowMs = clock.monotonicMs()
-      if (overdueId !== 0 && retries !== null) this.#timedOut.add(entries, nowMs + handlerTimeoutMs)
+      if (overdueId !== 0 && retries !== null) this.#timedOut.add(entries, nowMs, handlerTimeoutMs)
       if (step.kind === 'reject') entries[0]!.window.failedOffset = entries[0]!.offset
       if (step.kind === 'wait') call.failureCount++
       for (const entry of entries) {

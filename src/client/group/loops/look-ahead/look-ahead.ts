@@ -8,7 +8,6 @@
 import { onAbort } from '../../../../base/on-abort.ts'
 import { nameOf } from '../../../cluster/leader-calls.ts'
 import type { DecodedRecords } from '../../../consumer/assigned-partition.ts'
-import { TURN_MS } from '../../../consumer/consumer-loops.ts'
 import type { RunPorts } from '../start-worker.ts'
 import { PartitionWindow, type Entry, type WindowPorts } from './partition-window.ts'
 
@@ -111,7 +110,7 @@ export class LookAhead<K, V> {
     if (window.isOpen) {
       this.#own.add(window)
       window.noteEpochs(decoded)
-      this.#turn = { decoded, window, firstIndex: index, endMs: ports.slice.checkedAtMs + TURN_MS }
+      this.#turn = { decoded, window, firstIndex: index, endMs: partition.turnEndMs }
       ports.onChanged()
     } else {
       ports.source.keep(decoded)

@@ -8,6 +8,12 @@ import { nameOf } from '../../../cluster/leader-calls.ts'
 import type { Entry } from './partition-window.ts'
 import type { RecordFailure } from '../../commits/progress.ts'
 
+/**
+ * How long other partitions go first after a partition's first timeout, in ms. The cause has often passed by then. If the same
+ * records time out again, the others go first for as long as the call took from them.
+ */
+const FIRST_DEFERRAL_MS = 2_000
+
 /** How `runBatches` retries one partition's records of a call that timed out. They share no batch with other partitions. */
 interface BatchLimits {
   /** All of the records if the call had other partitions too, and otherwise half of them. */
@@ -30,8 +36,10 @@ export class TimedOutRecords {
     return this.#partitions.size === 0
   }
 
-  add<K, V>(entries: readonly Entry<K, V>[], deferredUntilMs: number): void {
+  add<K, V>(entries: readonly Entry<K, V>[], nowMs: number, timeoutMs: number): void {
     for (const [name, own] of groupBy(entries, ({ window }) => nameOf(window.owned))) {
+      const isRepeated = this.findLimits(own[0]!) !== null
+      const deferredUntilMs = nowMs + (isRepeated ? timeoutMs : Math.min(timeoutMs, FIRST_DEFERRAL_MS))
       const failures = this.#partitions.get(name)?.failures ?? new Map<number, RecordFailure>()
       for (const { offset, failure } of own) if (failure !== null) failures.set(offset, failure)
       const limits: BatchLimits =

@@ -1,0 +1,150 @@
+/**
+ * Whatever the other partitions hold, a readable partition's next records reach the application within a round of turns and a fetch,
+ * within the memory limit, and without fetching much twice. Each seed draws a backlog beside a live topic, and a way to consume them.
+ */
+import { expect, it } from 'vitest'
+import { range, startScene } from '../../../client/group/service-scene.ts'
+
+const KIB = 1024
+const TURN_MS = 100
+/** The time for fetches, and for taking memory back. */
+const FETCH_MS = 1_500
+const [FIRST_SEED, LAST_SEED] = (process.env['TURNS_SEEDS'] ?? '1-24').split('-').map(Number)
+
+/** Each passes the consumer's records to `handle`, in arrays. */
+const WAYS = {
+  async 'for await'(consumer, handle) {
+    for await (const record of consumer) await handle([record])
+  },
+  async batches(consumer, handle) {
+    for await (const { records } of consumer.batches()) await handle(records)
+  },
+  run: (consumer, handle) => consumer.run((record) => handle([record]), { concurrency: 1 }),
+  'run, 4 at once': (consumer, handle) => consumer.run((record) => handle([record]), { concurrency: 4 }),
+  orderByKey: (consumer, handle) =>
+    consumer.run((record) => handle([record]), { orderByKey: true, concurrency: 2 }),
+  runBatches: (consumer, handle) => consumer.runBatches(handle, { recordsMax: 20 }),
+}
+
+function draw(seed) {
+  let state = Math.imul(seed, 0x9e3779b1)
+  const pick = (...values) => {
+    state = (Math.imul(state ^ (state >>> 15), 0x2c1b3c6d) + 0x297a2d39) | 0
+    return values[(state >>> 12) % values.length]
+  }
+  return {
+    seed,
+    way: pick(...Object.keys(WAYS)),
+    brokers: pick(1, 3),
+    partitions: pick(4, 12, 24, 48),
+    batchBytes: pick(2, 8, 32) * KIB,
+    compression: pick('none', 'none', 'lz4', 'gzip'),
+    prefetchBytesMax: pick(64, 256, 1024, 8192) * KIB,
+    partitionBytesMax: pick(16, 64, 2048) * KIB,
+    handlerMs: pick(20, 50, 150),
+    liveEveryMs: pick(50, 400),
+    pauses: pick(false, false, true),
+    quota: pick(null, null, null, 8 * KIB),
+  }
+}
+
+const PARTITION_BYTES = 96 * KIB
+const VALUE_BYTES = 500
+const RECORD_COUNT = Math.floor(PARTITION_BYTES / VALUE_BYTES)
+
+it.each(range(LAST_SEED - FIRST_SEED + 1).map((index) => draw(FIRST_SEED + index)))(
+  'gives every partition its turn: seed $seed',
+  async (drawn) => {
+    const { seed, way, brokers, partitions, batchBytes, compression, handlerMs, pauses, quota } = drawn
+    const { prefetchBytesMax, partitionBytesMax } = drawn
+    await using scene = await startScene({ old: partitions, live: brokers }, { seed, brokers })
+    const { world, driver } = scene
+    const now = () => world.clock.elapsedMs
+    const writer = driver.producer({ compression, batchBytesMax: batchBytes })
+    for (const partition of range(partitions)) {
+      const valueOf = (offset) => `${partition} ${offset} `.padEnd(VALUE_BYTES, 'x')
+      await world.run(
+        writer.sendAll(range(RECORD_COUNT).map((at) => ({ topic: 'old', partition, value: valueOf(at) }))),
+      )
+    }
+    await scene.read('old')
+    const logBytes = driver.stats().consumer.bytes
+    const setQuota = (consumerByteRate) =>
+      world.run(scene.admin.alterQuotas({ clientId: null }, { consumerByteRate }))
+    if (quota !== null) await setQuota(quota)
+
+    const client = world.client('a')
+    const consumer = scene.member({ topics: ['old', 'live'], prefetchBytesMax, partitionBytesMax }, client)
+    const old = range(partitions).map(() => ({ count: 0, servedAtMs: 0 }))
+    const unhandled = new Map()
+    const wrong = []
+    let [isSlow, heldBytes, failure] = [true, 0, null]
+    const handle = (records) => {
+      if (isSlow) heldBytes = Math.max(heldBytes, client.stats().consumer.bufferedBytes)
+      for (const { topic, partition, offset, value } of records) {
+        if (topic === 'live') unhandled.delete(value)
+        else if (!value.startsWith(`${partition} ${offset} `)) wrong.push(value)
+        else if (offset !== old[partition].count++ && way !== 'orderByKey') wrong.push(value)
+        if (topic === 'old') old[partition].servedAtMs = now()
+      }
+      return isSlow && records.some(({ topic }) => topic === 'old') ? scene.sleep(handlerMs) : undefined
+    }
+    WAYS[way](consumer, handle).catch((error) => (failure = error))
+    await world.run(
+      () => old.some(({ count }) => count > 0) && consumer.assignment.length === partitions + brokers,
+    )
+    for (const one of old) one.servedAtMs = now()
+
+    const roundMs = partitions * (TURN_MS + handlerMs)
+    const producer = driver.producer()
+    let sentCount = 0
+    /** Sends live records for a while, and returns the longest waits. */
+    const watch = async (durationMs) => {
+      const waits = { liveMs: 0, oldMs: 0 }
+      for (const endMs = now() + durationMs; now() < endMs;) {
+        const value = String(sentCount++)
+        unhandled.set(value, now())
+        void producer.send({ topic: 'live', partition: sentCount % brokers, value })
+        await world.clock.advance(drawn.liveEveryMs * (quota === null ? 1 : 10))
+        waits.liveMs = Math.max(waits.liveMs, now() - Math.min(...unhandled.values()))
+        for (const { count, servedAtMs } of old)
+          if (count < RECORD_COUNT) waits.oldMs = Math.max(waits.oldMs, now() - servedAtMs)
+      }
+      return waits
+    }
+    const check = (actual, what) => expect.soft(actual, `${what} with ${JSON.stringify(drawn)}`)
+    // A broker saves up ten seconds of a quota for one response, or sends one larger batch.
+    const responseMs = quota === null ? 0 : 1_000 * Math.max(10, batchBytes / quota)
+    const liveMsMax = roundMs + FETCH_MS + 2 * responseMs
+    const waits = await watch(2 * liveMsMax + 2_000)
+    check(waits.liveMs, 'the wait of a live record').toBeLessThan(liveMsMax)
+    const storedBatchBytes = (batchBytes * logBytes) / (partitions * PARTITION_BYTES)
+    const fits = partitions * storedBatchBytes <= prefetchBytesMax
+    // Half of an uncompressed batch is enough for a turn.
+    if (
+      quota === null &&
+      partitions * storedBatchBytes <= (compression === 'none' ? 3 : 1.5) * prefetchBytesMax
+    )
+      check(waits.oldMs, 'the wait of a backlog').toBeLessThan(roundMs + FETCH_MS)
+    if (pauses) {
+      consumer.pause(consumer.assignment.filter(({ topic }) => topic === 'old'))
+      await watch(FETCH_MS)
+      check((await watch(5_000)).liveMs, 'the wait beside a pause').toBeLessThan(FETCH_MS + 2 * responseMs)
+      consumer.resume()
+    }
+    const responseBytes = Math.max(batchBytes, Math.min(partitionBytesMax, PARTITION_BYTES))
+    const fetchedBytesMax = 2 * prefetchBytesMax + (2 * brokers + 4) * responseBytes
+    const inflatedBytesMax = compression === 'none' ? 0 : prefetchBytesMax + 4 * PARTITION_BYTES
+    const lookAheadBytes = ['orderByKey', 'runBatches'].includes(way) ? 2 * prefetchBytesMax : 0
+    check(heldBytes, 'the memory').toBeLessThan(fetchedBytesMax + inflatedBytesMax + lookAheadBytes)
+
+    isSlow = false
+    if (quota !== null) await setQuota(null)
+    await world.run(() => failure !== null || old.every(({ count }) => count >= RECORD_COUNT))
+    expect([failure, wrong, old.map(({ count }) => count)]).toEqual([null, [], old.map(() => RECORD_COUNT)])
+    const backlogBytes = client.stats().consumer.bytes - 80 * sentCount
+    // What was read ahead before the memory ran short may be dropped once, and once more for a pause.
+    const droppedBytes = (fits ? 0 : prefetchBytesMax) + (pauses ? Math.min(logBytes, fetchedBytesMax) : 0)
+    check(backlogBytes, 'the fetched bytes').toBeLessThan((fits ? 1.1 : 2) * logBytes + droppedBytes)
+  },
+)
