@@ -204,7 +204,7 @@ export class Consumer<K = RecordBytes | null, V = RecordBytes | null> {
       this.#alarm.clear()
       this.#wakeUp()
     },
-    next: (signal, isLeft, take, takenCount) => this.#next(signal, isLeft, take, takenCount),
+    next: (...args) => this.#next(...args),
     isServable: (current) => this.#isServable(current),
     keep: (current) => this.#keep(current),
     // Check whether the loop has run too long without yielding to the event loop. A consumer without a group reads the

@@ -22,8 +22,8 @@ export interface RequestedTopic {
 }
 
 export interface FetchParameters {
-  /** The API version of the Fetch request. */
-  readonly version: number
+  /** The requested topics, with their metadata at the time when the request was planned. */
+  readonly topics: readonly RequestedTopic[]
   /** The size limit of the response, in bytes. The broker may exceed it by one batch. */
   readonly maxBytes: number
   /** How long the broker may wait for records, in ms. */
@@ -33,11 +33,7 @@ export interface FetchParameters {
    * replica.
    */
   readonly sendsRack: boolean
-  /**
-   * The start offset of a pipelined fetch; null for an ordinary fetch, which starts at each partition's `fetchOffset`.
-   * A pipelined fetch covers one partition, and is sent before the previous response has arrived. Its start offset must
-   * therefore be guessed (see offset-guess.ts).
-   */
+  /** The start offset of a pipelined fetch of one partition (offset-guess.ts); null for an ordinary fetch. */
   readonly guessedOffset: number | null
 }
 
@@ -57,8 +53,8 @@ export function topicsOf(
 
 export function fetchRequest(
   config: Pick<ConsumerConfig<never, never>, 'isReadCommitted' | 'minBytes' | 'rack'>,
-  topics: readonly RequestedTopic[],
-  { version, maxBytes, maxWaitMs, sendsRack, guessedOffset }: FetchParameters,
+  { topics, maxBytes, maxWaitMs, sendsRack, guessedOffset }: FetchParameters,
+  version: number,
 ): RequestInputOf<'Fetch'> {
   const { minBytes, isReadCommitted, rack } = config
   const sendsEpochs = version >= LAST_VERSION_WITH_NAMES && guessedOffset === null

@@ -18,7 +18,7 @@ import { brokerError, ClientError, errorAt } from '../client-error.ts'
 import type { BrokerLink } from '../cluster/broker-link.ts'
 import type { Cluster } from '../cluster/cluster.ts'
 import type { ConsumerConfig } from './consumer-options.ts'
-import { sourceOf, type RequestedTopic } from './fetch-request.ts'
+import { sourceOf, type FetchParameters } from './fetch-request.ts'
 import { FetchedChunk } from './fetched-chunk.ts'
 import { handleTruncation, mayLagBehind, handleOutOfRange, handleTopicRecreated } from './offset-reset.ts'
 import { isAboutLeader } from '../producer/produce-outcome.ts'
@@ -55,15 +55,8 @@ export interface RequestedPartition {
   readonly isAtReplica: boolean
 }
 
-export interface SentFetch {
-  /** The size limit of the response, in bytes. */
-  readonly maxBytes: number
-  /** The requested topics, with their metadata at the time when the request was sent. */
-  readonly topics: readonly RequestedTopic[]
+export interface SentFetch extends FetchParameters {
   readonly requested: readonly RequestedPartition[]
-  readonly sendsRack: boolean
-  /** The guessed start offset of a pipelined fetch (see offset-guess.ts); null for an ordinary fetch. */
-  readonly guessedOffset: number | null
 }
 
 type ResponseConfig = Pick<
@@ -82,19 +75,18 @@ export class FetchResponses {
     this.#config = config
   }
 
-  /** @param shareBytes - The most that a partition may hold afterwards. Records beyond that are fetched again later. */
+  /** @param heldMax - The most bytes that a partition may hold afterwards. Records beyond that are fetched again later. */
   apply(
     response: ResponseOf<'Fetch'>,
     fetch: SentFetch,
     link: BrokerLink,
     sentMs: number,
-    shareBytes: number,
+    heldMax: number,
   ): void {
     const nowMs = this.#cluster.ports.clock.monotonicMs()
     const requested = groupBy(fetch.requested, ({ partition }) => partition.partition)
-    const infos = new Map(
-      fetch.topics.flatMap(({ info }) => [[info.name, info] as const, [info.topicId, info] as const]),
-    )
+    const infos = new Map<string, TopicInfo>()
+    for (const { info } of fetch.topics) infos.set(info.name, info).set(info.topicId, info)
     let unusedBytes = response.throttleTimeMs > 0 ? 0 : fetch.maxBytes
     let mustRefresh = false
     this.#responseCount++
@@ -121,19 +113,13 @@ export class FetchResponses {
         if (one.errorCode === 0 && this.guard?.admits(partition, one) === false)
           this.backOff(partition, nowMs)
         else if (one.errorCode === 0) {
-          this.#bufferRecords(partition, one, shareBytes)
+          this.#bufferRecords(partition, one, heldMax)
           this.#noteLag(partition, one, unusedBytes < fetch.maxBytes ? unusedBytes : 0)
           this.guard?.onFetched(partition, one, sentMs)
         } else {
-          const { topicId } = info
-          const fetched = { topic: partition.topic, topicId, partition: partition.partition }
-          const hasLearnedLeader = this.#cluster.learnLeader(
-            fetched,
-            one.currentLeader,
-            response.nodeEndpoints,
-          )
-          mustRefresh =
-            this.#handlePartitionError(partition, one, nowMs) && !hasLearnedLeader ? true : mustRefresh
+          const fetched = { topic: partition.topic, topicId: info.topicId, partition: partition.partition }
+          const hasLearned = this.#cluster.learnLeader(fetched, one.currentLeader, response.nodeEndpoints)
+          if (this.#handlePartitionError(partition, one, nowMs) && !hasLearned) mustRefresh = true
         }
       }
     }
@@ -202,7 +188,7 @@ export class FetchResponses {
       partition.batchBytes = Math.max(partition.batchBytes, Math.min(2 * fetchBytesMax, partitionBytesMax))
   }
 
-  #bufferRecords(partition: AssignedPartition, one: PartitionResponse, shareBytes: number): void {
+  #bufferRecords(partition: AssignedPartition, one: PartitionResponse, heldMax: number): void {
     partition.failureCount = 0
     partition.unknownSinceMs = Infinity
     // Never lower the high watermark. A new leader can briefly report a lower one than its predecessor, but committed
@@ -229,18 +215,11 @@ export class FetchResponses {
     }
     const aborted = this.#config.isReadCommitted ? (one.abortedTransactions ?? []) : null
     try {
-      const { topic, fetchOffset } = partition
-      const chunk = new FetchedChunk(
-        topic,
-        partition.partition,
-        records,
-        fetchOffset,
-        partition.highWatermark,
-        aborted,
-      )
+      const { topic, fetchOffset, highWatermark } = partition
+      const chunk = new FetchedChunk(topic, partition.partition, records, fetchOffset, highWatermark, aborted)
       this.#cluster.monitor.counters.consumer.bytes += chunk.size
       partition.batchBytes = chunk.batchBytes
-      if (partition.fetchedBytes + chunk.size > shareBytes) return
+      if (partition.fetchedBytes + chunk.size > heldMax) return
       partition.chunks.push(chunk)
       partition.servedIndex = this.#responseCount
       partition.isLive = false

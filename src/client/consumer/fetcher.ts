@@ -66,16 +66,12 @@ const LANE_COUNT = 2
  */
 const FETCH_BYTES_MAX = 4 * 1024 * 1024
 
-type FetcherConfig = Pick<
-  ConsumerConfig<never, never>,
-  'isReadCommitted' | 'maxWaitMs' | 'minBytes' | 'onOutOfRange' | 'partitionBytesMax' | 'rack'
->
+type FetcherConfig = Omit<ConsumerConfig<never, never>, 'deserializeKey' | 'deserializeValue'>
 
 /** The partitions to request in one fetch. */
 interface PlannedFetch {
   readonly nodeId: number
   readonly partitions: AssignedPartition[]
-  /** As in `FetchParameters`. */
   readonly sendsRack: boolean
 }
 
@@ -83,7 +79,6 @@ interface InFlightFetch extends SentFetch {
   /** The memory that the fetch has borrowed. A fetch that may wait for records borrows none. */
   readonly reservedBytes: number
   readonly nodeId: number
-  readonly maxWaitMs: number
   /** Whether the fetch has completed or was abandoned. A response that arrives later is ignored. */
   isDropped: boolean
   /**
@@ -254,15 +249,9 @@ export class Fetcher {
   #findGuess(link: BrokerLink, fetch: InFlightFetch, nowMs: number): number | null {
     const { partition, generation } = fetch.requested[0]!
     if (fetch.next !== null || fetch.requested.length > 1 || generation !== partition.generation) return null
-    const { fetchOffset, highWatermark, bufferedBytes, isStopped, error, failureCount } = partition
-    if (
-      isStopped ||
-      partition.isPastEnd ||
-      error !== null ||
-      failureCount > 0 ||
-      link.ready?.throttleMs() !== 0
-    )
-      return null
+    const { fetchOffset, highWatermark, bufferedBytes, isStopped, isPastEnd, error, failureCount } = partition
+    if (isStopped || isPastEnd || error !== null || failureCount > 0) return null
+    if (link.ready?.throttleMs() !== 0) return null
     // Do not pipeline another fetch if the partition's buffer will be full once the fetch in flight has returned.
     if (bufferedBytes + fetch.maxBytes >= 2 * this.#config.partitionBytesMax) return null
     const offset = partition.guess.findNext(
@@ -480,8 +469,7 @@ export class Fetcher {
   async #request(ready: ReadyLink, fetch: InFlightFetch): Promise<ResponseOf<'Fetch'>> {
     const { topics, guessedOffset, maxWaitMs } = fetch
     const versionMax = topics.every(({ info }) => hasTopicId(info)) ? Infinity : LAST_VERSION_WITH_NAMES
-    const version = ready.version('Fetch', versionMax)
-    const body = fetchRequest(this.#config, topics, { ...fetch, version })
+    const body = fetchRequest(this.#config, fetch, ready.version('Fetch', versionMax))
     // Allow a pipelined fetch (one with a `guessedOffset`) the configured `maxWaitMs`, although its own `maxWaitMs` is
     // 0. Its response comes only after the response to the preceding fetch, which the broker may hold for that long.
     const expectedMs = guessedOffset === null ? maxWaitMs : this.#config.maxWaitMs
@@ -495,14 +483,9 @@ export class Fetcher {
  * and has no valid fetch in flight.
  */
 function canBeFetched(partition: AssignedPartition): boolean {
-  const { isStopped, error, fetchOffset, inFlightGeneration, generation } = partition
-  return (
-    !isStopped &&
-    !partition.isPastEnd &&
-    error === null &&
-    fetchOffset !== UNKNOWN &&
-    inFlightGeneration !== generation
-  )
+  const { isStopped, isPastEnd, error, fetchOffset, inFlightGeneration, generation } = partition
+  if (isStopped || isPastEnd || error !== null) return false
+  return fetchOffset !== UNKNOWN && inFlightGeneration !== generation
 }
 
 /**

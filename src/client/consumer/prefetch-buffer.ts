@@ -15,6 +15,8 @@ import type { ConsumerConfig } from './consumer-options.ts'
 /** Borrowed memory is taken back once none has been left for this long, in ms. A fast reader frees some before. */
 const RECLAIM_AFTER_MS = 250
 
+type Limits = Pick<ConsumerConfig<never, never>, 'prefetchBytesMax' | 'partitionBytesMax'>
+
 export class PrefetchBuffer {
   shareBytes = 0
   /** What may still be borrowed. */
@@ -22,9 +24,9 @@ export class PrefetchBuffer {
   /** What the partitions that are not paused leave of `prefetchBytesMax`. */
   #roomBytes = 0
   #reclaimAtMs = Infinity
-  readonly #config: Pick<ConsumerConfig<never, never>, 'prefetchBytesMax' | 'partitionBytesMax'>
+  readonly #config: Limits
 
-  constructor(config: Pick<ConsumerConfig<never, never>, 'prefetchBytesMax' | 'partitionBytesMax'>) {
+  constructor(config: Limits) {
     this.#config = config
   }
 
@@ -50,11 +52,13 @@ export class PrefetchBuffer {
 
   /** The most bytes that a partition may fetch now; 0 if it must wait. */
   limitOf({ bufferedBytes, fetchedBytes, batchBytes }: AssignedPartition): number {
-    const { partitionBytesMax } = this.#config
+    const { partitionBytesMax, prefetchBytesMax } = this.#config
     // With room for only one fetch, the broker and the application would wait for each other.
     if (bufferedBytes >= 2 * partitionBytesMax) return 0
     const bytesMax = Math.max(partitionBytesMax, batchBytes)
-    if (this.aheadBytes > 0) return bytesMax
+    // One partition must not fill a small buffer, most of which would be dropped for the others.
+    if (this.aheadBytes > 0)
+      return Math.min(bytesMax, Math.max(batchBytes, this.shareBytes, Math.ceil(prefetchBytesMax / 8)))
     const freeBytes = this.shareBytes - fetchedBytes
     if (freeBytes >= Math.max(batchBytes, this.shareBytes / 2)) return Math.min(freeBytes, bytesMax)
     // Ask for one batch, which may be a little larger than the last.
@@ -92,7 +96,7 @@ export class PrefetchBuffer {
     if (sum(partitions, (one) => one.inflatedBytes) < halfBytes) return Infinity
     for (const one of partitions)
       if (one !== partition && !one.isInHandler) one.chunks.peek()?.deflate(one.leftover === null)
-    return halfBytes / partitions.length
+    return halfBytes / 2 / partitions.length
   }
 
   /** The records of a running turn do not count, because a handler that hangs would keep the memory from the other partitions. */

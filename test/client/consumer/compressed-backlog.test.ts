@@ -100,6 +100,68 @@ it.each([
   },
 )
 
+it('keeps the batches of a loop large when the decompressed batches of all partitions do not fit', async () => {
+  const codec = await loadCodec('lz4')
+  const [batch] = new ScriptedLog().append(Array(6_000).fill('a'.repeat(100)), { codec }).batches
+  const logs = range(40).map(() => new ScriptedLog())
+  for (const log of logs) log.appendBatch(batch.slice())
+  const broker = new ScriptedBroker(
+    logRules(logs, () => undefined),
+    40,
+  )
+  await broker.listen()
+  const { clock } = broker.simulation.env('client')
+  const consumer = broker
+    .client()
+    .consumer({ topics: ['t'], from: 0, untilEnd: true, prefetchBytesMax: 4 * MIB })
+  const counts = repeat(0, 40)
+  let callCount = 0
+  const reading = async () => {
+    for await (const { partition, records } of consumer.batches()) {
+      expect(records[0].offset).toBe(counts[partition])
+      counts[partition] += records.length
+      callCount++
+      await new Promise((resolve) => clock.after(100, resolve))
+    }
+  }
+  await broker.settled(reading())
+  expect(counts).toEqual(repeat(6_000, 40))
+  expect(callCount).toBeLessThan(40 * 3.2)
+})
+
+it('drops and fetches again the records of large batches without showing aborted ones', async () => {
+  await using scene = await startScene({ t: 12 })
+  const producer = scene.driver.producer({ transactionalId: 'x' })
+  for (const name of ['first', 'aborted', 'last']) {
+    const records = range(12 * 40).map((at) => ({
+      topic: 't',
+      partition: at % 12,
+      value: `${name} ${Math.floor(at / 12)}`.padEnd(200),
+    }))
+    const writing = producer.transaction(async (transaction) => {
+      await transaction.sendAll(records)
+      if (name === 'aborted') throw new Error(name)
+    })
+    await scene.world.run(writing.catch((error) => expect(error.message).toBe('aborted')))
+  }
+  const client = scene.world.client('a')
+  const seen = range(12).map(() => [])
+  await scene.world.run(async () => {
+    const options = { topics: ['t'], untilEnd: true, prefetchBytesMax: 40_000 }
+    for await (const { partition, value } of client.consumer(options)) {
+      seen[partition].push(String(value).trim())
+      await scene.sleep(50)
+    }
+  })
+  expect(seen).toEqual(
+    repeat(
+      ['first', 'last'].flatMap((name) => range(40).map((at) => `${name} ${at}`)),
+      12,
+    ),
+  )
+  expect(client.stats().consumer.bytes).toBeGreaterThan(1.1 * 12 * 120 * 210)
+})
+
 it('serves a partition with a backlog although one fetch has exceeded a small budget', async () => {
   await using scene = await startScene({ t: 20 })
   const producer = scene.driver.producer({ batchBytesMax: 1_100 })

@@ -1,7 +1,7 @@
 /** A group's `runBatches`, on virtual time. */
 import { expect, it } from 'vitest'
 import { json, RejectError } from '../../../src/index.ts'
-import { range, repeat, startScene } from './service-scene.ts'
+import { range, repeat, startScene, untilAborted } from './service-scene.ts'
 
 const PARTITION = { topic: 't', partition: 0 }
 const offsetsOf = (records) => records.map(({ offset }) => offset)
@@ -188,6 +188,42 @@ it('halves a batch that times out, until the record that hangs is a dead letter'
   await scene.world.clock.advance(60_000)
   expect(calls).toEqual(['01234567', '0123', '01', '23', '2', '2', '34567'])
   expect([valuesOf(await scene.read('dead')), await scene.committed()]).toEqual([['2'], 8])
+})
+
+it.each([0, 1, 2, 3])(
+  'lets healthy partitions finish although partition %i hangs with a full batch',
+  async (bad) => {
+    await using scene = await startScene({ t: 4, dead: 1 })
+    for (const partition of range(4)) await scene.send(range(40).map(String), partition)
+    let [healthyCount, hangCount] = [0, 0]
+    const handler = (records) => {
+      if (records.some(({ partition, offset }) => partition === bad && offset === 0))
+        return new Promise(() => hangCount++)
+      healthyCount += records.filter(({ partition }) => partition !== bad).length
+      return scene.sleep(15)
+    }
+    const options = { recordsMax: 10, deadLetterTopic: 'dead', handlerGraceMs: 100 }
+    void scene.member({ handlerTimeoutMs: 10_000 }).runBatches(handler, options)
+    await scene.world.run(() => healthyCount === 120)
+    expect(hangCount).toBeLessThanOrEqual(2)
+  },
+)
+
+it('continues a partition within seconds of its first timeout, beside steady traffic', async () => {
+  await using scene = await startScene({ t: 2 })
+  await scene.send(['row'])
+  const calledAtMs = []
+  const handler = (records, { signal }) => {
+    if (records.every(({ partition }) => partition === 1)) return undefined
+    return calledAtMs.push(scene.world.clock.elapsedMs) === 1 ? untilAborted(signal) : undefined
+  }
+  void scene.member({ handlerTimeoutMs: 12_000 }).runBatches(handler, { retryBackoffMs: 100 })
+  await scene.world.run(() => calledAtMs.length === 1)
+  while (calledAtMs.length === 1) {
+    await scene.send(['row'], 1)
+    await scene.world.clock.advance(200)
+  }
+  expect(calledAtMs[1] - calledAtMs[0]).toBeLessThan(12_000 + 4_000)
 })
 
 it('leaves the records that it has collected to the next loop', async () => {

@@ -79,7 +79,7 @@ it.each(GROUPS)('%s stays paused in partitions that are assigned after pause()',
   await world.run(() => seen.length === 2)
 })
 
-it('keeps the overdraft of a full prefetch buffer within a budget', async () => {
+it('keeps batches that exceed their shares within twice prefetchBytesMax', async () => {
   await using scene = await startScene({ t: 40 })
   for (let partition = 0; partition < 40; partition++) await scene.send(['x'.repeat(8_000)], partition)
   const client = scene.world.client('a')

@@ -32,18 +32,20 @@ function draw(seed) {
     state = (Math.imul(state ^ (state >>> 15), 0x2c1b3c6d) + 0x297a2d39) | 0
     return values[(state >>> 12) % values.length]
   }
+  const [partitions, batchBytes] = [pick(4, 12, 24, 40), pick(2, 8, 32) * KIB]
+  const prefetchBytesMax = Math.ceil(partitions * batchBytes * pick(0.15, 0.4, 0.4, 1.2, 16))
   return {
     seed,
     way: pick(...Object.keys(WAYS)),
     brokers: pick(1, 3),
-    partitions: pick(4, 12, 24, 48),
-    batchBytes: pick(2, 8, 32) * KIB,
-    compression: pick('none', 'none', 'lz4', 'gzip'),
-    prefetchBytesMax: pick(64, 256, 1024, 8192) * KIB,
-    partitionBytesMax: pick(16, 64, 2048) * KIB,
+    partitions,
+    batchBytes,
+    compression: pick('none', 'none', 'none', 'lz4', 'gzip'),
+    prefetchBytesMax,
+    partitionBytesMax: pick(Math.ceil(prefetchBytesMax / 16), Math.ceil(prefetchBytesMax / 4), 2048 * KIB),
     handlerMs: pick(20, 50, 150),
     liveEveryMs: pick(50, 400),
-    pauses: pick(false, false, true),
+    pauses: pick(false, true),
     quota: pick(null, null, null, 8 * KIB),
   }
 }
