@@ -249,11 +249,11 @@ export class Fetcher {
   #findGuess(link: BrokerLink, fetch: InFlightFetch, nowMs: number): number | null {
     const { partition, generation } = fetch.requested[0]!
     if (fetch.next !== null || fetch.requested.length > 1 || generation !== partition.generation) return null
-    const { fetchOffset, highWatermark, bufferedBytes, isStopped, isPastEnd, error, failureCount } = partition
+    const { fetchOffset, highWatermark, fetchedBytes, isStopped, isPastEnd, error, failureCount } = partition
     if (isStopped || isPastEnd || error !== null || failureCount > 0) return null
     if (link.ready?.throttleMs() !== 0) return null
     // Do not pipeline another fetch if the partition's buffer will be full once the fetch in flight has returned.
-    if (bufferedBytes + fetch.maxBytes >= 2 * this.#config.partitionBytesMax) return null
+    if (fetchedBytes + fetch.maxBytes >= 2 * this.#config.partitionBytesMax) return null
     const offset = partition.guess.findNext(
       Math.min(fetch.guessedOffset ?? Infinity, fetchOffset),
       highWatermark,

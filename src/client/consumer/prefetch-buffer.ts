@@ -51,10 +51,10 @@ export class PrefetchBuffer {
   }
 
   /** The most bytes that a partition may fetch now; 0 if it must wait. */
-  limitOf({ bufferedBytes, fetchedBytes, batchBytes }: AssignedPartition): number {
+  limitOf({ fetchedBytes, batchBytes }: AssignedPartition): number {
     const { partitionBytesMax, prefetchBytesMax } = this.#config
     // With room for only one fetch, the broker and the application would wait for each other.
-    if (bufferedBytes >= 2 * partitionBytesMax) return 0
+    if (fetchedBytes >= 2 * partitionBytesMax) return 0
     const bytesMax = Math.max(partitionBytesMax, batchBytes)
     // One partition must not fill a small buffer, most of which would be dropped for the others.
     if (this.aheadBytes > 0)

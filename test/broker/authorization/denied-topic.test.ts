@@ -17,6 +17,8 @@ const CALLS = {
   'a consumer': (client) => client.consumer({ topics })[Symbol.asyncIterator]().next(),
   'a member': (client) => client.consumer({ group: 'g', topics }).run(handle),
   'a classic member': (client) => client.consumer({ group: 'g', topics, protocol: 'classic' }).run(handle),
+  'a classic member with a pattern': (client) =>
+    client.consumer({ group: 'g', topics: [/^o/, topic], protocol: 'classic' }).run(handle),
   'a worker': (client) => client.queue({ group: 'w', topics }).run(handle),
   cancelJob: (client) => client.admin().cancelJob('q', place),
   'a dead-letter topic': (client) => client.admin().createQueue('other', { deadLetterTopic: topic }),
@@ -29,9 +31,7 @@ const CALLS = {
 }
 
 describe.each([[[]], [['DESCRIBE TOPIC secret']]])('with the rights %j on it', (rights) => {
-  // A classic member treats a topic that it may not describe as missing, and waits for it.
-  const names = Object.keys(CALLS).filter((name) => rights.length > 0 || name !== 'a classic member')
-  it.each(names)('%s names the denied topic', async (name) => {
+  it.each(Object.keys(CALLS))('%s names the denied topic', async (name) => {
     const { cluster, grant } = await startSecured()
     const admin = cluster.client('operator', { sasl: saslOf('admin') }).admin()
     await cluster.run(admin.createTopics([{ name: 'open', partitions: 1 }]))

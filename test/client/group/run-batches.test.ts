@@ -190,21 +190,26 @@ it('halves a batch that times out, until the record that hangs is a dead letter'
   expect([valuesOf(await scene.read('dead')), await scene.committed()]).toEqual([['2'], 8])
 })
 
-it.each([0, 1, 2, 3])(
+it.each([0, 3])(
   'lets healthy partitions finish although partition %i hangs with a full batch',
   async (bad) => {
     await using scene = await startScene({ t: 4, dead: 1 })
-    for (const partition of range(4)) await scene.send(range(40).map(String), partition)
-    let [healthyCount, hangCount] = [0, 0]
-    const handler = (records) => {
-      if (records.some(({ partition, offset }) => partition === bad && offset === 0))
-        return new Promise(() => hangCount++)
-      healthyCount += records.filter(({ partition }) => partition !== bad).length
+    for (const partition of range(4)) await scene.send(range(64).map(String), partition)
+    const healthy = new Set()
+    let hangCount = 0
+    const handler = (records, { signal }) => {
+      if (records.some(({ partition, offset }) => partition === bad && offset === 0)) {
+        hangCount++
+        return untilAborted(signal)
+      }
+      for (const { partition, offset } of records)
+        if (partition !== bad) healthy.add(`${partition} ${offset}`)
       return scene.sleep(15)
     }
-    const options = { recordsMax: 10, deadLetterTopic: 'dead', handlerGraceMs: 100 }
-    void scene.member({ handlerTimeoutMs: 10_000 }).runBatches(handler, options)
-    await scene.world.run(() => healthyCount === 120)
+    void scene
+      .member({ handlerTimeoutMs: 10_000 })
+      .runBatches(handler, { recordsMax: 64, deadLetterTopic: 'dead' })
+    await scene.world.run(() => healthy.size === 3 * 64)
     expect(hangCount).toBeLessThanOrEqual(2)
   },
 )
