@@ -213,12 +213,7 @@ export class AssignedPartition {
    */
   get isBusy(): boolean {
     if (this.isHeldByWorker) return true
-    return !this.isStopped && (this.heldBytes > 0 || this.fetchOffset < this.highWatermark)
-  }
-
-  /** @internal */
-  get heldBytes(): number {
-    return this.fetchedBytes + this.inflatedBytes
+    return !this.isStopped && (this.fetchedBytes > 0 || this.fetchOffset < this.highWatermark)
   }
 
   /** @internal The size of `chunks`, and of a fully decoded chunk that undelivered records still point into. */

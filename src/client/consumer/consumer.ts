@@ -339,7 +339,7 @@ export class Consumer<K = RecordBytes | null, V = RecordBytes | null> {
     this.#resolver.restart()
   }
 
-  /** Stops delivering these partitions (default: all) until `resume`. Their prefetched records are kept while no other partition needs the memory. */
+  /** Stops delivering these partitions (default: all) until `resume`. Their prefetched records are kept until others need the memory. */
   pause(partitions: readonly TopicPartition[] = this.assignment): void {
     for (const { topic, partition } of partitions) this.#get(topic, partition).pause()
     if (this.#member === null) this.#resolver.learnTopicIds()
@@ -687,7 +687,7 @@ export class Consumer<K = RecordBytes | null, V = RecordBytes | null> {
       const oldestUnfinished = one.taken?.findOldest() ?? null
       const highWatermark = one.highWatermark === UNKNOWN ? null : one.highWatermark
       const lag = position === null || highWatermark === null ? null : Math.max(0, highWatermark - position)
-      consumer.bufferedBytes += one.heldBytes + (one.taken?.heldBytes ?? 0)
+      consumer.bufferedBytes += one.fetchedBytes + one.inflatedBytes + (one.taken?.heldBytes ?? 0)
       consumer.partitions.push({
         topic: one.topic,
         partition: one.partition,

@@ -59,18 +59,15 @@ export interface SentFetch extends FetchParameters {
   readonly requested: readonly RequestedPartition[]
 }
 
-type ResponseConfig = Pick<
-  ConsumerConfig<never, never>,
-  'isReadCommitted' | 'onOutOfRange' | 'partitionBytesMax'
->
+export type FetchConfig = Omit<ConsumerConfig<never, never>, 'deserializeKey' | 'deserializeValue'>
 
 export class FetchResponses {
   guard: FetchGuard | null = null
   readonly #cluster: Cluster
-  readonly #config: ResponseConfig
+  readonly #config: FetchConfig
   #responseCount = 0
 
-  constructor(cluster: Cluster, config: ResponseConfig) {
+  constructor(cluster: Cluster, config: FetchConfig) {
     this.#cluster = cluster
     this.#config = config
   }

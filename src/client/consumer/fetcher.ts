@@ -30,7 +30,6 @@ import { brokerError, toError } from '../client-error.ts'
 import { SILENCE_MS } from '../client-options.ts'
 import type { Cluster } from '../cluster/cluster.ts'
 import type { Purpose } from '../cluster/link-pool.ts'
-import type { ConsumerConfig } from './consumer-options.ts'
 import {
   fetchRequest,
   LAST_VERSION_WITH_NAMES,
@@ -42,7 +41,7 @@ import { CUT_OFF_CHECK_MS } from '../cluster/metadata-updater.ts'
 import { hasNewLeader } from '../cluster/stale-metadata.ts'
 import { hasTopicId } from '../cluster/topic-info.ts'
 import type { PrefetchBuffer } from './prefetch-buffer.ts'
-import { FetchResponses, type FetchGuard, type SentFetch } from './fetch-responses.ts'
+import { FetchResponses, type FetchConfig, type FetchGuard, type SentFetch } from './fetch-responses.ts'
 
 /**
  * The `maxWaitMs` of a fetch that leaves out one of the broker's partitions because that partition's buffer is full.
@@ -66,8 +65,6 @@ const LANE_COUNT = 2
  */
 const FETCH_BYTES_MAX = 4 * 1024 * 1024
 
-type FetcherConfig = Omit<ConsumerConfig<never, never>, 'deserializeKey' | 'deserializeValue'>
-
 /** The partitions to request in one fetch. */
 interface PlannedFetch {
   readonly nodeId: number
@@ -90,7 +87,7 @@ interface InFlightFetch extends SentFetch {
 
 export class Fetcher {
   readonly #cluster: Cluster
-  readonly #config: FetcherConfig
+  readonly #config: FetchConfig
   readonly #responses: FetchResponses
   /** The `LinkPool` purpose of each fetch connection (lane). Different purposes give separate connections to the same broker. */
   readonly #purposes: readonly Purpose[]
@@ -113,7 +110,7 @@ export class Fetcher {
    */
   constructor(
     cluster: Cluster,
-    config: FetcherConfig,
+    config: FetchConfig,
     buffer: PrefetchBuffer,
     name: string,
     onProgress: () => void,

@@ -10,12 +10,10 @@
  * - A partition that can be read keeps at least half of a batch, so it fetches the batch at most twice for that reason.
  */
 import type { AssignedPartition } from './assigned-partition.ts'
-import type { ConsumerConfig } from './consumer-options.ts'
+import type { FetchConfig } from './fetch-responses.ts'
 
 /** Borrowed memory is taken back once none has been left for this long, in ms. A fast reader frees some before. */
 const RECLAIM_AFTER_MS = 250
-
-type Limits = Pick<ConsumerConfig<never, never>, 'prefetchBytesMax' | 'partitionBytesMax'>
 
 export class PrefetchBuffer {
   shareBytes = 0
@@ -24,9 +22,9 @@ export class PrefetchBuffer {
   /** What the partitions that are not paused leave of `prefetchBytesMax`. */
   #roomBytes = 0
   #reclaimAtMs = Infinity
-  readonly #config: Limits
+  readonly #config: FetchConfig
 
-  constructor(config: Limits) {
+  constructor(config: FetchConfig) {
     this.#config = config
   }
 

@@ -190,7 +190,7 @@ it('halves a batch that times out, until the record that hangs is a dead letter'
   expect([valuesOf(await scene.read('dead')), await scene.committed()]).toEqual([['2'], 8])
 })
 
-it.each([0, 3])(
+it.each([0, 1, 2, 3])(
   'lets healthy partitions finish although partition %i hangs with a full batch',
   async (bad) => {
     await using scene = await startScene({ t: 4, dead: 1 })
@@ -204,7 +204,7 @@ it.each([0, 3])(
       }
       for (const { partition, offset } of records)
         if (partition !== bad) healthy.add(`${partition} ${offset}`)
-      return scene.sleep(15)
+      return undefined
     }
     void scene
       .member({ handlerTimeoutMs: 10_000 })
