@@ -529,7 +529,9 @@ export class Consumer<K = RecordBytes | null, V = RecordBytes | null> {
       const index = (this.#nextPartitionIndex + step) % count
       const partition = step < 0 ? owner! : this.#partitions[index]!
       if (step >= count) partition.turnLeftMs = TURN_MS
-      if (partition.turnLeftMs <= 0 || partition.isStopped || this.#isDeferred(partition, nowMs)) continue
+      // A first turn comes in the rotation, or the same partition would go first after each assignment.
+      else if (partition.turnLeftMs <= 0 || partition.turnEndMs === 0) continue
+      if (partition.isStopped || this.#isDeferred(partition, nowMs)) continue
       let found: DecodedRecords<K, V> | Promise<unknown> | null
       try {
         found = this.#read(partition, takenCount)
