@@ -598,7 +598,7 @@ export class Consumer<K = RecordBytes | null, V = RecordBytes | null> {
       if (missing !== null) return this.#load(missing, partition)
       if (partition.taken !== null) chunk.detach()
       const bytesMax = chunk.isCompressed
-        ? this.#buffer.makeRoomToInflate(partition, this.#partitions)
+        ? this.#buffer.freeForInflating(partition, this.#partitions)
         : Infinity
       // Records that are delivered at once need no room in the buffer.
       const records =

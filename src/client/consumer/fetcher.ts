@@ -50,7 +50,7 @@ import { FetchResponses, type FetchConfig, type FetchGuard, type SentFetch } fro
  */
 const FULL_BUFFER_WAIT_MS = 10
 /** The same while there is no room to read ahead. The application then has other records to process. */
-const NO_ROOM_WAIT_MS = 100
+const NO_SPACE_WAIT_MS = 100
 
 /**
  * The number of fetch connections (lanes) per broker: one for regular fetches, and one for fetches that cannot wait
@@ -279,7 +279,7 @@ export class Fetcher {
       if (!partition.needsPromptFetch || !canBeFetched(partition) || partition.notBeforeMs > nowMs) continue
       const lanes = this.#lanesTo(sourceOf(this.#cluster, partition, nowMs))
       if (lanes === null || lanes.some((lane) => !this.#inFlight.has(lane))) continue
-      const isBrief = (lane: BrokerLink): boolean => this.#inFlight.get(lane)!.maxWaitMs <= NO_ROOM_WAIT_MS
+      const isBrief = (lane: BrokerLink): boolean => this.#inFlight.get(lane)!.maxWaitMs <= NO_SPACE_WAIT_MS
       if (this.#buffer.limitOf(partition) === 0 || (!partition.isBehind && lanes.some(isBrief))) continue
       this.#abandon(lanes.at(-1)!)
     }
@@ -348,14 +348,14 @@ export class Fetcher {
       largest = Math.max(largest, fetchBytesMax)
       borrows ||= isBehind && fetchBytesMax > own
     }
-    const hasRoom = buffer.aheadBytes > 0
-    borrowedBytes = Math.min(borrowedBytes, hasRoom ? buffer.aheadBytes : Math.max(0, buffer.spareBytes))
+    const hasSpace = buffer.aheadBytes > 0
+    borrowedBytes = Math.min(borrowedBytes, hasSpace ? buffer.aheadBytes : Math.max(0, buffer.spareBytes))
     const maxBytes = Math.max(largest, Math.min(ownBytes + borrowedBytes, FETCH_BYTES_MAX))
     const reservedBytes = borrows ? maxBytes : 0
     buffer.reserve(reservedBytes)
     let { maxWaitMs } = this.#config
     if (omitsSome || partitions.length < plan.partitions.length)
-      maxWaitMs = Math.min(maxWaitMs, hasRoom ? FULL_BUFFER_WAIT_MS : NO_ROOM_WAIT_MS)
+      maxWaitMs = Math.min(maxWaitMs, hasSpace ? FULL_BUFFER_WAIT_MS : NO_SPACE_WAIT_MS)
     if (partitions.some(needsTopicId)) maxWaitMs = Math.min(maxWaitMs, FULL_BUFFER_WAIT_MS)
     const requested = partitions.map((partition) => ({
       partition,

@@ -20,7 +20,7 @@ export class PrefetchBuffer {
   /** What may still be borrowed. */
   spareBytes = 0
   /** What the partitions that are not paused leave of `prefetchBytesMax`. */
-  #roomBytes = 0
+  #freeBytes = 0
   #reclaimAtMs = Infinity
   readonly #config: FetchConfig
 
@@ -30,21 +30,21 @@ export class PrefetchBuffer {
 
   /** What may be borrowed to read ahead. */
   get aheadBytes(): number {
-    return Math.min(this.#roomBytes, this.spareBytes)
+    return Math.min(this.#freeBytes, this.spareBytes)
   }
 
   /** Counts what the partitions hold. Call it before the other methods. */
   measure(partitions: readonly AssignedPartition[]): void {
-    this.#roomBytes = this.spareBytes = this.#config.prefetchBytesMax
+    this.#freeBytes = this.spareBytes = this.#config.prefetchBytesMax
     this.shareBytes = Math.ceil(this.spareBytes / partitions.length)
     for (const one of partitions) {
-      if (!one.isPaused) this.#roomBytes -= one.fetchedBytes
+      if (!one.isPaused) this.#freeBytes -= one.fetchedBytes
       this.spareBytes -= this.#borrowedBy(one)
     }
   }
 
   reserve(bytes: number): void {
-    this.#roomBytes -= bytes
+    this.#freeBytes -= bytes
     this.spareBytes -= bytes
   }
 
@@ -89,7 +89,7 @@ export class PrefetchBuffer {
   }
 
   /** Returns how many decompressed bytes the partition whose turn it is may keep. If memory is short, the others free what they can. */
-  makeRoomToInflate(partition: AssignedPartition, partitions: readonly AssignedPartition[]): number {
+  freeForInflating(partition: AssignedPartition, partitions: readonly AssignedPartition[]): number {
     const halfBytes = this.#config.prefetchBytesMax / 2
     if (sum(partitions, (one) => one.inflatedBytes) < halfBytes) return Infinity
     for (const one of partitions)
