@@ -22,8 +22,8 @@ export interface RequestedTopic {
 }
 
 export interface FetchParameters {
-  /** The API version of the Fetch request. */
-  readonly version: number
+  /** The requested topics, with their metadata at the time when the request was planned. */
+  readonly topics: readonly RequestedTopic[]
   /** The size limit of the response, in bytes. The broker may exceed it by one batch. */
   readonly maxBytes: number
   /** How long the broker may wait for records, in ms. */
@@ -33,32 +33,28 @@ export interface FetchParameters {
    * replica.
    */
   readonly sendsRack: boolean
-  /**
-   * The start offset of a pipelined fetch; null for an ordinary fetch, which starts at each partition's `fetchOffset`.
-   * A pipelined fetch covers one partition, and is sent before the previous response has arrived. Its start offset must
-   * therefore be guessed (see offset-guess.ts).
-   */
+  /** The start offset of a pipelined fetch of one partition (offset-guess.ts); null for an ordinary fetch. */
   readonly guessedOffset: number | null
 }
 
-/** Groups partitions by topic. The topics must be in the metadata cache. */
+/** Groups neighbouring partitions by topic, which keeps the order in which the broker serves them. The topics must be in the metadata cache. */
 export function topicsOf(
   cluster: Cluster,
   partitions: readonly AssignedPartition[],
 ): readonly RequestedTopic[] {
-  const topics = new Map<string, { info: TopicInfo; partitions: AssignedPartition[] }>()
+  const topics: { info: TopicInfo; partitions: AssignedPartition[] }[] = []
   for (const partition of partitions) {
-    const known = topics.get(partition.topic)
-    if (known !== undefined) known.partitions.push(partition)
-    else topics.set(partition.topic, { info: cluster.findTopic(partition.topic)!, partitions: [partition] })
+    const last = topics.at(-1)
+    if (last?.info.name === partition.topic) last.partitions.push(partition)
+    else topics.push({ info: cluster.findTopic(partition.topic)!, partitions: [partition] })
   }
-  return [...topics.values()]
+  return topics
 }
 
 export function fetchRequest(
   config: Pick<ConsumerConfig<never, never>, 'isReadCommitted' | 'minBytes' | 'rack'>,
-  topics: readonly RequestedTopic[],
-  { version, maxBytes, maxWaitMs, sendsRack, guessedOffset }: FetchParameters,
+  { topics, maxBytes, maxWaitMs, sendsRack, guessedOffset }: FetchParameters,
+  version: number,
 ): RequestInputOf<'Fetch'> {
   const { minBytes, isReadCommitted, rack } = config
   const sendsEpochs = version >= LAST_VERSION_WITH_NAMES && guessedOffset === null
