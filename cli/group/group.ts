@@ -3,6 +3,7 @@ import { Command, Option } from 'commander'
 import type { Client, GroupDescription, GroupListing } from '../../src/index.ts'
 import { printable } from '../terminal/terminal.ts'
 import { requireConfirmation, yesOption } from '../terminal/confirm.ts'
+import { deleteIdleQueue } from '../../src/transfer/queue-commands.ts'
 import { addConnectOptions, withClient, type ConnectOptions, type OutputOptions } from '../connect.ts'
 import type { Context } from '../context.ts'
 import { noteGap } from '../listings.ts'
@@ -117,9 +118,10 @@ async function deleteGroups(
   const failures: Error[] = []
   // One request per group, so that a failure is reported for its group and does not prevent the other
   // deletions.
-  for (const { groupId } of found) {
+  for (const { groupId, kind } of found) {
     try {
-      await withGroup(client, groupId, () => client.admin().deleteGroups([groupId]))
+      if (kind === 'share') await deleteIdleQueue(client, groupId, false)
+      else await withGroup(client, groupId, () => client.admin().deleteGroups([groupId]))
       await context.out.line(`Deleted group ${groupId}`)
     } catch (error) {
       failures.push(error as Error)

@@ -2,6 +2,7 @@
 import { Command } from 'commander'
 import type { Client, OffsetSpec, QueueOffset } from '../../src/index.ts'
 import { parseTime } from '../arguments.ts'
+import { createOnTopic } from '../../src/transfer/queue-commands.ts'
 import { addConnectOptions, withClient, type OutputOptions } from '../connect.ts'
 import type { Context } from '../context.ts'
 import { CommandError } from '../errors.ts'
@@ -56,7 +57,9 @@ export function seekCommand(context: Context): Command {
         'Name it with --topic',
       )
     return withClient(context, options, async (client) => {
-      const moves = await plan(client, groupId, at, options)
+      const isNew = options.create === true && (await findGroup(client, groupId)) === null
+      const moves = await plan(client, groupId, at, options.topic, isNew)
+      if (isNew && options.dryRun !== true) await createOnTopic(client, groupId, options.topic!)
       if (options.dryRun !== true && moves.length > 0) await client.admin().alterQueueOffsets(groupId, moves)
       const whenEmpty = 'The queue has not read a partition yet; select a topic with --topic'
       await printRows(context.out, outputFormat(options.output, context.out), COLUMNS, moves, whenEmpty)
@@ -78,10 +81,10 @@ async function plan(
   client: Client,
   groupId: string,
   at: OffsetSpec,
-  { topic: only, create }: SeekOptions,
+  only: string | undefined,
+  isNew: boolean,
 ): Promise<Move[]> {
   const admin = client.admin()
-  const isNew = create === true && (await findGroup(client, groupId)) === null
   const current = isNew ? [] : (await getQueue(client, groupId)).partitions
   const names = only === undefined ? [...new Set(current.map(({ topic }) => topic))] : [only]
   const partitions = (await admin.describeTopics(names)).flatMap(({ name, partitions: all }) =>

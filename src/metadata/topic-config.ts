@@ -5,6 +5,7 @@
  * Keys, defaults and synonyms are Kafka's, so that tools find what they look for; `durability` and those for conditional writes
  * and queues are ours. Ranges are Kafka's or wider.
  */
+import { RETAINING_GROUPS_MAX } from '../queue-model/queue-configs.ts'
 import { QUEUE_OWNER_CONFIG } from '../queue-model/queue-topics.ts'
 import {
   booleanConfig,
@@ -24,8 +25,7 @@ import { used, type TopicConfigDefinition } from './topic-config-use.ts'
 
 const HOUR_MS = 3_600_000
 const MINUTE_MS = 60_000
-/** The most groups in `retention.share.groups`. Each costs one request in every retention check. */
-const RETAINING_GROUPS_MAX = 32
+
 const INT64_MAX_TEXT = '9223372036854775807'
 
 export const topicConfigs = new ConfigTable('topic', {

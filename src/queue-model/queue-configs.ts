@@ -33,6 +33,8 @@ export const SAFETY_SETTINGS = ['orderByKey', 'delays', 'deadLetterTopic'] as co
 
 export const ID_WINDOW = 'deduplication.window.ms'
 export const RETAINING_GROUPS = 'retention.share.groups'
+/** The most queues in that list. Each costs one request in every retention check. */
+export const RETAINING_GROUPS_MAX = 32
 export const KEY_PLACEMENT = 'key.placement'
 export const TIERED = 'remote.storage.enable'
 /** The configs that a queue's other topics copy from its tiered main topic, so that they are stored in the bucket too. */
@@ -68,13 +70,22 @@ export function queueTopicConfigs(groupIds: readonly string[]): Record<string, s
   return { [ID_WINDOW]: ID_WINDOW_MS, 'cleanup.policy': 'delete', [RETAINING_GROUPS]: groupIds.join() }
 }
 
-/** @returns Why the queue cannot have these topics, or null. */
+/** Whether `RETAINING_GROUPS` can list a queue of this name. */
+export function isListable(groupId: string): boolean {
+  return !groupId.includes(',') && groupId.trim() === groupId
+}
+
+/**
+ * @param given - The main topics. Null for those of a worker, which may be any.
+ * @returns Why the queue cannot have these topics, or null.
+ */
 export function findNamingProblem(
   groupId: string,
-  mainTopics: readonly string[],
+  given: readonly string[] | null,
   settings: TopicSettings,
 ): string | null {
-  if (groupId.includes(',') || groupId.trim() !== groupId) return 'its name has a comma, or a space at an end'
+  if (given !== null && !isListable(groupId)) return 'its name has a comma, or a space at an end'
+  const mainTopics = given ?? []
   const topics = queueTopics(groupId, settings)
   const named = (...roles: QueueTopic['role'][]): string[] => namesOf(topics, ...roles)
   const chosen = [...mainTopics, ...named('dead-letters')]

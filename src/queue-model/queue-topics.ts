@@ -66,6 +66,19 @@ export function priorityTopic(groupId: string, priority: string): string {
   return `${groupId}-priority-${priority}`
 }
 
+/** The priorities that are not listed, and whose topics are among the given ones. */
+export function otherPriorities(
+  groupId: string,
+  listed: readonly string[],
+  topics: readonly string[],
+): string[] {
+  const prefix = priorityTopic(groupId, '')
+  const names = topics.flatMap((topic) => (topic.startsWith(prefix) ? topic.slice(prefix.length) : []))
+  return [...new Set(names)].filter(
+    (name) => PRIORITY_NAME.test(name) && name !== DEFAULT_PRIORITY && !listed.includes(name),
+  )
+}
+
 export function outcomeTopic(groupId: string): string {
   return `${groupId}-outcomes`
 }

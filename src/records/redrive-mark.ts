@@ -33,13 +33,11 @@ export function findReservingQueue(
 }
 
 /**
- * Whether a mark is for another queue of this topic. It ignores the checksum, so it only decides whether a job holds its name: an error
- * can then let a namesake in, but not skip a job.
+ * Whether a job holds no name because of its mark. In a topic with several queues, an add would otherwise join a job that all but one of
+ * them pass over. The checksum is ignored, because an error here only lets a namesake in.
  */
-export function isMarkForOther(mark: Uint8Array | null, topic: string, queue: string): boolean {
-  if (mark === null) return false
-  const [markedTopic, , ...name] = decodeUtf8(mark, 0, mark.length).split(' ')
-  return markedTopic === topic && name.join(' ') !== queue
+export function freesName(mark: Uint8Array | null, topic: string, queues: readonly string[]): boolean {
+  return mark !== null && queues.length > 1 && decodeUtf8(mark, 0, mark.length).startsWith(`${topic} `)
 }
 
 function prefixOf(topic: string, { key, value }: Contents): string {

@@ -214,12 +214,14 @@ async function consume(
   handle: (letters: readonly Letter[], lock: RedriveLock) => Promise<void>,
 ): Promise<number> {
   // Check the arguments first, and take no lock if there is nothing to do.
-  if ((await scopeOf(requests, groupId, options)).ranges.length === 0) return 0
+  const { ranges: pending } = await scopeOf(requests, groupId, options)
+  if (pending.length === 0) return 0
   const lock = new RedriveLock(requests, groupId, options)
   try {
     await lock.acquire()
-    // Read the progress again, because the previous holder of the lock may have moved it.
-    const scope = await scopeOf(requests, groupId, options)
+    // Read the progress again, because the previous holder of the lock may have moved it. Leave out what has failed meanwhile.
+    const upTo = pending.map(({ partition, endOffset }) => ({ partition, offset: endOffset - 1 }))
+    const scope = await scopeOf(requests, groupId, { ...options, upTo })
     const lengthsMax = new Map<number, number>()
     for (const range of scope.ranges) {
       const offsets = scope.chosen?.get(range.partition)

@@ -37,6 +37,12 @@ export async function countJobs(
   })
   await checkPriorities(requests, queue, options)
   const { partitions, depth, inFlight, deadLetterPending, deadLetters, settings } = queue
+  // The handle's next call gives the queue its topic again.
+  if (partitions.length === 0 && settings.delays !== undefined)
+    throw new ClientError(
+      'UNKNOWN_TOPIC_OR_PARTITION',
+      `${attempted}: it has no topic that this user may describe, as after the topic was deleted. Count again`,
+    )
   const unknown = partitions.find(
     (one) => one.depth === null || (one.delayed === null && one.inFlight !== null),
   )

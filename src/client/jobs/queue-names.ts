@@ -74,8 +74,11 @@ export class QueueNames {
   /** The unsettled adds that were sent without a lookup. A leader may refuse them, and later adds must not overtake them then. */
   readonly #direct = new Set<Promise<unknown>>()
   #directEnded: Promise<object> | null = null
-  /** Settles when all earlier adds have reached the producer or failed, so that jobs keep the order of their calls. */
-  #turn: Promise<unknown> = Promise.resolve()
+  /**
+   * For each partition: settles when all earlier adds have reached the producer or failed, so that its jobs keep the order of their calls. An
+   * add that must wait for a namesake gives up its place.
+   */
+  readonly #turns = new Map<number, Promise<unknown>>()
 
   /** @param spansPriorities - If false, each call concerns only its own priority. */
   constructor(layout: QueueLayout, settings: RecentSettings, spansPriorities: boolean) {
@@ -126,12 +129,16 @@ export class QueueNames {
   }
 
   async #addInTurn(call: NamedCall, { isReplacement, limit, send }: Sender): Promise<Added> {
-    const [earlier, turn] = [this.#adding.get(call.name), this.#turn]
+    const partition = guessPartition(call)
+    const [earlier, turn] = [this.#adding.get(call.name), this.#turns.get(partition) ?? Promise.resolve()]
     let [pass, settle] = [(): void => undefined, (): void => undefined]
     const passed = new Promise<void>((resolve) => (pass = resolve))
     const ended = new Promise<void>((resolve) => (settle = resolve))
     const own: Add = { settled: earlier?.settled.then(() => ended) ?? ended, solePriority: null }
-    this.#turn = turn.then(() => passed)
+    this.#turns.set(
+      partition,
+      turn.then(() => passed),
+    )
     this.#adding.set(call.name, own)
     let holders: Holder[] = []
     const choose = (fallback: string): string => {
@@ -147,6 +154,7 @@ export class QueueNames {
         // The lookup may have missed the earlier add's job. That does no harm if both go to the same leader.
         const priority = choose((isReplacement ? null : earlier.solePriority) ?? call.priority)
         if (priority === earlier.solePriority) return { priority }
+        pass()
         await earlier.settled
         holders = await this.#findHolders(call, isReplacement)
       }

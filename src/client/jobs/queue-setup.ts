@@ -3,8 +3,16 @@
  * refuses that, the handle uses the queue as it is. Control plane.
  */
 import { ID_WINDOW, SAFETY_SETTINGS } from '../../queue-model/queue-configs.ts'
-import { DEFAULT_PRIORITY, mergePriorities, namesOf, queueTopics } from '../../queue-model/queue-topics.ts'
+import {
+  DEFAULT_PRIORITY,
+  mergePriorities,
+  namesOf,
+  otherPriorities,
+  priorityTopic,
+  queueTopics,
+} from '../../queue-model/queue-topics.ts'
 import { describeConfigs } from '../admin/admin-configs.ts'
+import { checkPermissions } from '../admin/admin-permissions.ts'
 import type { NewQueue } from '../admin/admin-queue-types.ts'
 import { describeSettings, findPartitions } from '../admin/admin-queues.ts'
 import { describeTopics } from '../admin/admin-topics.ts'
@@ -12,6 +20,7 @@ import { alterQueue, fieldsOf, UnsupportedQueueError, type QueueCall } from '../
 import { ClientError } from '../client-error.ts'
 import type { Cluster } from '../cluster/cluster.ts'
 import { warnIfCompacted } from '../dead-letter-warnings.ts'
+import { explainUnknown } from '../queue/worker-setup.ts'
 import { SETTING_NAMES, settingsOf, type QueueSettings } from '../queue-settings.ts'
 import type { QueueLayout } from './queue-layout.ts'
 
@@ -115,7 +124,8 @@ async function describeAsItIs(call: SetupCall, refusal: ClientError): Promise<Se
       : stored?.delays !== undefined ||
         (await (await requests.cluster.anyLink()).connect()).serves('DrainBroker')
   if (!isMillrace) warnOfUnsupported(call, stored)
-  if (partitions === null || !isWhole) throw refusal
+  if (partitions === null) throw explainUnknown(refusal)
+  if (!isWhole) throw refusal
   const read = namesOf(queueTopics(groupId, {}, partitions), 'main')
   const preferred = given.topic ?? groupId
   if (read.length > 1 && !read.includes(preferred))
@@ -124,7 +134,29 @@ async function describeAsItIs(call: SetupCall, refusal: ClientError): Promise<Se
       `${call.attempted}: it reads the topics ${read.join(', ')}. Choose one with the setting topic`,
     )
   const layout = { groupId, topic: read.length === 1 ? read[0]! : preferred, priorities, hasOutcomes }
-  return { layout, formerPriorities: [], stored, isMillrace, isBare: false, refusal, isDeclared: false }
+  const formerPriorities = await findReadable(
+    call,
+    otherPriorities(
+      groupId,
+      priorities,
+      (partitions ?? []).map(({ topic }) => topic),
+    ),
+  )
+  return { layout, formerPriorities, stored, isMillrace, isBare: false, refusal, isDeclared: false }
+}
+
+/** Leaves out the priorities whose topics the user may not read, because a worker that subscribed to one would fail. */
+async function findReadable(
+  { requests, groupId, options }: SetupCall,
+  priorities: readonly string[],
+): Promise<string[]> {
+  if (priorities.length === 0) return []
+  const rights = priorities.map(
+    (priority) =>
+      ({ operation: 'READ', resourceType: 'TOPIC', resourceName: priorityTopic(groupId, priority) }) as const,
+  )
+  const allowed = await unlessFailed(checkPermissions(requests, rights, options))
+  return priorities.filter((_, index) => allowed?.[index] === true)
 }
 
 function warnOfUnsupported({ requests, groupId, given }: SetupCall, stored?: Partial<QueueSettings>): void {

@@ -14,7 +14,7 @@ import type { QueueConfig } from './queue-options.ts'
 export async function setUpWorker(
   cluster: Cluster,
   { group: groupId, topics, from }: Pick<QueueConfig<never, never>, 'group' | 'topics' | 'from'>,
-  signal: AbortSignal,
+  signal?: AbortSignal,
 ): Promise<readonly string[]> {
   const [{ alterQueue, fieldsOf, UnsupportedQueueError }, { findPartitions }] = await loadModule(() =>
     Promise.all([import('../admin/alter-queue.ts'), import('../admin/admin-queues.ts')]),
@@ -33,15 +33,18 @@ export async function setUpWorker(
     if (!isDenied && !(error instanceof UnsupportedQueueError)) throw error
     const isKafka = error instanceof UnsupportedQueueError && !error.isMillrace
     const isUnknown = !isKafka && (await findPartitions(call).catch(() => [])) === null
-    if (isUnknown && isDenied) {
-      const message = `${error.message}. The queue does not exist: have a user with those rights call createQueue, or run \`millrace queue create\``
-      throw new ClientError(error.code, message, { cause: error, topic: error.topic })
-    }
-    if (isUnknown || isDenied) throw error
+    if (isUnknown || isDenied) throw isUnknown ? explainUnknown(error) : error
     const change = { type: 'group', name: groupId, set: groupConfigsOf(settings) } as const
     if (from !== null) await alterConfigs(call.requests, [change], { signal })
     return []
   }
+}
+
+/** Adds the remedy to the denial of a call that would have created a queue. */
+export function explainUnknown(error: ClientError): ClientError {
+  if (!error.code.endsWith('_AUTHORIZATION_FAILED')) return error
+  const message = `${error.message}. The queue does not exist: have a user who may create it call createQueue, or run \`millrace queue create\``
+  return new ClientError(error.code, message, { cause: error, topic: error.topic })
 }
 
 /** Repeats a setup during an outage, once the client has reached a broker. @returns Null if the signal has aborted. */

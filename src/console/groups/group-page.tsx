@@ -44,6 +44,9 @@ export function GroupPage({ groupId }: { readonly groupId: string }): ReactNode 
     },
   })
   const remove = async (): Promise<string> => {
+    const [queue] = query.data?.group.kind === 'share' ? await admin.describeQueues([groupId]) : []
+    if (queue?.partitions.some(({ startOffset, depth }) => startOffset !== null && depth !== 0) === true)
+      throw new Error('Cannot delete the queue: it has unfinished jobs. Let them finish, or cancel them')
     await admin.deleteGroups([groupId])
     navigate('groups')
     return `Deleted group ${groupId}`

@@ -235,9 +235,9 @@ it('creates a queue with priorities and outcomes, and shows the name, priority a
   )
 
   const file =
-    'queues:\n  - name: ranked\n    priorities: [urgent, normal, low]\n    outcomes: true\n    retryJitterPercent: 20\n'
-  expect((await millrace('apply -f -', file)).out).toContain('ranked-priority-low')
-  expect((await json('queue describe ranked'))[0].partitions).toHaveLength(3)
+    'queues:\n  - name: ranked\n    priorities: [urgent, normal, low, last]\n    outcomes: true\n    retryJitterPercent: 20\n'
+  expect((await millrace('apply -f -', file)).out).toContain('ranked-priority-last')
+  expect((await json('queue describe ranked'))[0].partitions).toHaveLength(4)
   expect((await millrace('apply -f -', file)).out).not.toContain('ranked')
   expect((await millrace('queue delete ranked --yes')).err).toMatch(/ranked-priority-low.*ranked-outcomes/)
 })

@@ -57,12 +57,16 @@ it('configures a queue, shows and redrives its dead letters, resets it and delet
   expect(await json('group list --kind share')).toMatchObject([{ groupId: 'jobs' }])
   expect((await millrace('group seek jobs --to-latest')).err).toContain('millrace queue seek')
   expect((await millrace('queue describe job')).err).toContain('Did you mean jobs?')
-  expect((await millrace('queue delete jobs --yes')).err).toContain('it has 3 unfinished jobs')
+  for (const kind of ['queue', 'group'])
+    expect((await millrace(`${kind} delete jobs --yes`)).err).toContain('it has 3 unfinished jobs')
   await millrace('queue seek jobs --to-latest')
   expect((await millrace('queue delete jobs --yes')).out).toBe('Deleted queue jobs\n')
   expect(await json('queue list')).toEqual([])
   await millrace(`queue seek jobs --create --topic ${topic} --to-earliest`)
   expect(await json('queue list')).toMatchObject([{ depth: 3 }])
+  expect((await millrace(`topic describe ${topic} -o json`)).out).toMatch(
+    /retention.share.groups\W+(value\W+)?jobs/,
+  )
 })
 
 it('warns of a missing dead-letter topic', async () => {

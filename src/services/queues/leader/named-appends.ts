@@ -15,7 +15,7 @@ import {
   type NamedRecord,
 } from '../../../records/job-names.ts'
 import type { Original } from '../../../records/record-ids.ts'
-import { isMarkForOther } from '../../../records/redrive-mark.ts'
+import { freesName } from '../../../records/redrive-mark.ts'
 import type { Partition } from '../../../replication/partition.ts'
 import type { ShareCoordination } from './share-coordination.ts'
 import { NOTED_PERCENT } from '../partition/job-names.ts'
@@ -116,7 +116,7 @@ export class NamedAppends implements JobNamesPort {
         .find(groupId, partition)
         ?.names.appended(() =>
           records
-            .filter(({ redriveMark }) => !isMarkForOther(redriveMark, partition.topic, groupId))
+            .filter(({ redriveMark }) => !freesName(redriveMark, partition.topic, this.#queuesOf(partition)))
             .map((record) => [
               record.name,
               { offset: baseOffset + record.index, timestamp: timestampOf(record), dueMs: record.dueMs },

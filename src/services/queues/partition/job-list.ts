@@ -2,6 +2,7 @@
 import type { ResponseOf } from '../../../protocol/apis.ts'
 import { JOB_PREVIEW_BYTES, JOB_STATES } from '../../../protocol/messages/queue-jobs.ts'
 import { DEDUPLICATION_ID_HEADER, ID_BYTES_MAX } from '../../../records/record-ids.ts'
+import type { ForeignRedrives } from './foreign-redrives.ts'
 import type { DeliveryWindow } from '../delivery/delivery-window.ts'
 import { indexAfter, RecordState } from '../../../queue-model/record-ranges.ts'
 import type { ReadBatches } from './delay-reader.ts'
@@ -35,7 +36,13 @@ export async function listJobs(
     window,
     read,
     endOffset,
-  }: { readonly window: DeliveryWindow; readonly read: ReadBatches; readonly endOffset: number },
+    redrives,
+  }: {
+    readonly redrives: ForeignRedrives
+    readonly window: DeliveryWindow
+    readonly read: ReadBatches
+    readonly endOffset: number
+  },
   { fromOffset, states, limit }: JobQuery,
 ): Promise<JobPage | null> {
   const jobs: JobPage['jobs'] = []
@@ -52,7 +59,7 @@ export async function listJobs(
       for (let index = batch.indexOf(nextOffset); index < batch.count; index++) {
         const offset = batch.offsetAt(index)
         const job = window.findJob(offset, batch.dueAt(index))
-        if (job === null || !matches(job.state, states)) continue
+        if (job === null || !matches(job.state, states) || redrives.includes(batch, index)) continue
         if (jobs.length >= limit || pageBytes >= PAGE_BYTES_MAX) return { jobs, nextOffset: offset }
         const record = batch.recordAt(index)
         const key = record.key?.slice(0, JOB_PREVIEW_BYTES) ?? null

@@ -19,7 +19,7 @@ import { isReplacement, jobNameOf, nameText } from '../../../records/job-names.t
 import { notBeforeOf } from '../../../records/not-before.ts'
 import { RecordError } from '../../../records/record-error.ts'
 import { readRecords } from '../../../records/record-reader.ts'
-import { isMarkForOther, REDRIVE_MARK_HEADER } from '../../../records/redrive-mark.ts'
+import { freesName, REDRIVE_MARK_HEADER } from '../../../records/redrive-mark.ts'
 import type { Partition } from '../../../replication/partition.ts'
 import type { DeliveryWindow } from '../delivery/delivery-window.ts'
 import {
@@ -75,7 +75,8 @@ export interface JobNamesPorts {
 }
 
 export interface JobNamesOwner {
-  readonly groupId: string
+  /** The queues in the topic's `retention.share.groups`. */
+  readonly queues: () => readonly string[]
   readonly partition: Partition
   readonly window: DeliveryWindow
   readonly budget: NameBudget
@@ -377,7 +378,7 @@ export class JobNames {
         const name = offset >= startOffset && offset < endOffset ? jobNameOf(headers) : null
         if (name === null) continue
         const mark = headers.findLast(({ key }) => key === REDRIVE_MARK_HEADER)?.value ?? null
-        if (isMarkForOther(mark, this.#owner.partition.topic, this.#owner.groupId)) continue
+        if (freesName(mark, this.#owner.partition.topic, this.#owner.queues())) continue
         const dueMs = notBeforeOf(headers) ?? 0
         const job = this.#owner.window.findJob(offset, dueMs)
         if (job === null) continue

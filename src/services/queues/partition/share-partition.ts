@@ -209,7 +209,7 @@ export class SharePartition {
     }
     const owner = { groupId, partition, window, config, commit: () => this.commit(), onChange }
     this.names = new JobNames(ports, {
-      groupId: options.groupId,
+      queues: options.redrives.holders,
       partition,
       window,
       budget: options.budgets.names,
@@ -421,10 +421,13 @@ export class SharePartition {
   /** @returns Null if the log cannot be read at the moment. @throws {LogError | FileError | RecordError} */
   listJobs(query: JobQuery): Promise<JobPage | null> {
     const source = { window: this.#window, read: this.#readBatches, endOffset: this.#visibleEndOffset() }
-    return listJobs(source, {
-      ...query,
-      fromOffset: Math.max(query.fromOffset, this.#options.partition.startOffset),
-    })
+    return listJobs(
+      { ...source, redrives: this.#options.redrives },
+      {
+        ...query,
+        fromOffset: Math.max(query.fromOffset, this.#options.partition.startOffset),
+      },
+    )
   }
 
   /** @returns Null if the log or the names cannot be read at the moment. @throws {LogError | FileError | RecordError} */

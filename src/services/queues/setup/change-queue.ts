@@ -10,7 +10,7 @@ import { explainConfig } from '../../../metadata/config-resolution.ts'
 import { shareConfigShape } from '../../../metadata/config-share.ts'
 import type { ResponseInputOf } from '../../../protocol/apis.ts'
 import { QUEUE_CONFIGS } from '../../../queue-model/queue-configs.ts'
-import { priorityTopic } from '../../../queue-model/queue-topics.ts'
+import { otherPriorities, priorityTopic } from '../../../queue-model/queue-topics.ts'
 import type { GroupShard } from '../../groups/state/group-shard.ts'
 import type { ShareGroup } from '../../groups/state/share/share-group.ts'
 import { NO_OFFSET } from '../../groups/state/share/stored-state.ts'
@@ -38,28 +38,33 @@ export async function changeQueue(
   if (action !== 'configure') shard!.shareGroups.getOrBlank(groupId)
   const image = services.image()
   const group = knownGroup(image, shard?.shareGroups.find(groupId) ?? null)
-  const planFor = (known: KnownGroup | null): QueuePlan =>
-    planQueue(image, request, known, (topic) =>
-      services.partitions.topicConfig(topic).cleanupPolicy.includes('compact'),
+  // Leave out a former priority that this user may not adopt. Its end stays for a later call.
+  const ended = (shard?.endedQueues.topicIdsOf(groupId) ?? [])
+    .flatMap((id) => image.topicsById.get(id)?.name ?? [])
+    .filter(
+      (name) =>
+        !name.startsWith(priorityTopic(groupId, '')) ||
+        (['READ', 'ALTER_CONFIGS'] as const).every(
+          (operation) => access?.allows(operation, 'TOPIC', name) !== false,
+        ),
     )
-  let plan = planFor(group)
+  const isCompacted = (topic: string): boolean =>
+    services.partitions.topicConfig(topic).cleanupPolicy.includes('compact')
+  let plan = planQueue(image, request, { group, ended, isCompacted })
   // Changing settings needs no right on topics.
-  if (action === 'configure' && !mayApply(call, plan)) plan = planFor(null)
-  // A worker may read more of a deleted queue's topics than the call that has created the new one.
-  const hasEnded = (name: string): boolean =>
-    shard!.endedQueues.has(groupId, image.topicsByName.get(name)?.id ?? '')
+  if (action === 'configure' && !mayApply(call, plan))
+    plan = planQueue(image, request, { group: null, ended, isCompacted })
   // A worker with no further right may start a queue for which an operator has chosen where it starts and where failed jobs go.
-  const stored = configsOf(image, { type: GROUP_RESOURCE, name: groupId })
+  const configs = configsOf(image, { type: GROUP_RESOURCE, name: groupId })
   const isConfigured =
-    stored.get(QUEUE_CONFIGS.from) === plan.configs.get(QUEUE_CONFIGS.from) &&
-    stored.has(QUEUE_CONFIGS.deadLetterTopic)
-  if (action === 'join' && isConfigured && !plan.mainTopics.some(hasEnded) && !mayApply(call, plan))
-    plan = {
-      ...plan,
-      metadata: new MetadataPlan(image),
-      starting: plan.starting.filter((name) => plan.mainTopics.includes(name)),
-    }
-  if (action === 'join' && group !== null) plan = { ...plan, starting: plan.mainTopics.filter(hasEnded) }
+    ended.length === 0 && configs.has(QUEUE_CONFIGS.from) && configs.has(QUEUE_CONFIGS.deadLetterTopic)
+  const isContent =
+    (group !== null || isConfigured) &&
+    request.configs.every(({ name, value }) => configs.get(name) === value)
+  if (action === 'join' && isContent && !mayApply(call, plan)) {
+    const starting = plan.starting.filter((name) => plan.mainTopics.includes(name))
+    plan = { ...plan, metadata: new MetadataPlan(image), configs, starting }
+  }
   authorize(call, plan, group === null && action !== 'configure')
   await checkRemovedPriorities(call, calls, plan)
   if (!(await commitPlan(call, plan.metadata, action === 'configure' ? null : shard))) return null
@@ -68,21 +73,20 @@ export async function changeQueue(
     await storePositions(call, calls, shard!, plan)
 
   const layers = groupLayers(plan.configs, services.config.given)
-  const [prefix, priorities] = [priorityTopic(groupId, ''), prioritiesOf(plan.configs)]
-  const formerPriorities = (group?.topics ?? [])
-    .filter((name) => name.startsWith(prefix) && access?.allows('READ', 'TOPIC', name) !== false)
-    .map((name) => name.slice(prefix.length))
-    .filter((priority) => !priorities.includes(priority))
+  const readable = [...(group?.topics ?? []), ...plan.starting].filter(
+    (name) => access?.allows('READ', 'TOPIC', name) !== false,
+  )
+  const formerPriorities = otherPriorities(groupId, prioritiesOf(plan.configs), readable)
   const result = {
     isNew: group === null,
     missingTopics: plan.mainTopics.filter((name) => action === 'join' && !image.topicsByName.has(name)),
   }
   if (action === 'join') return result
-  const configs = Object.values(QUEUE_CONFIGS).map((name) => ({
+  const values = Object.values(QUEUE_CONFIGS).map((name) => ({
     name,
     value: explainConfig(groupConfigs.get(name), layers).value,
   }))
-  return { ...result, isBare: plan.isBare, topic: plan.mainTopics[0]!, configs, formerPriorities }
+  return { ...result, isBare: plan.isBare, topic: plan.mainTopics[0]!, configs: values, formerPriorities }
 }
 
 export function knownGroup({ topicsById }: ClusterImage, group: ShareGroup | null): KnownGroup | null {

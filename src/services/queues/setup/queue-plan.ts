@@ -14,12 +14,14 @@ import {
   findNamingProblem,
   ID_WINDOW,
   ID_WINDOW_MS,
+  isListable,
   KEY_PLACEMENT,
   newQueueConfigs,
   OUTCOME_CONFIGS,
   QUEUE_CONFIGS,
   queueTopicConfigs,
   RETAINING_GROUPS,
+  RETAINING_GROUPS_MAX,
   TIERED,
   TIERING_CONFIGS,
 } from '../../../queue-model/queue-configs.ts'
@@ -27,6 +29,7 @@ import {
   DEAD_LETTER_CONFIGS,
   DEFAULT_PRIORITY,
   namesOf,
+  otherPriorities,
   ownDeadLetterTopic,
   priorityTopic,
   QUEUE_OWNER_CONFIG,
@@ -76,13 +79,22 @@ export interface QueuePlan {
 }
 
 const NO_CHANGES: ConfigChanges = new Map()
+/** How much of a queue's name goes into that of a worker's dead-letter topic. */
+const NAME_LENGTH_MAX = 200
 
-/** @param group - Null if the group does not exist. @throws {Rejection} */
+export interface QueueFacts {
+  /** Null if the group does not exist. */
+  readonly group: KnownGroup | null
+  /** The topics that a deleted queue of this name has left, and that no new one has adopted. A seek adopts none. */
+  readonly ended: readonly string[]
+  readonly isCompacted: (topic: string) => boolean
+}
+
+/** @throws {Rejection} */
 export function planQueue(
   image: ClusterImage,
   request: QueueChange,
-  group: KnownGroup | null,
-  isCompacted: (topic: string) => boolean,
+  { group, ended, isCompacted }: QueueFacts,
 ): QueuePlan {
   const { groupId, action } = request
   const metadata = new MetadataPlan(image)
@@ -92,11 +104,17 @@ export function planQueue(
     (name) => stored.has(name) && !INITIAL_CONFIGS.includes(name),
   )
   const isExplicit = action === 'create' || action === 'apply' || action === 'store'
+  const mainTopics = action === 'join' ? request.topics : [mainTopicOf(request, group)]
+  const returns = action === 'join' && mainTopics.some((name) => ended.includes(name))
   // Whether the queue gets every default and topic that it lacks.
-  const completes = action !== 'configure' && (isExplicit || !group || (action === 'declare' && !hasSettings))
+  const completes =
+    action !== 'configure' && (isExplicit || !group || ((action === 'declare' || returns) && !hasSettings))
   const isBare = !hasSettings && !completes && action !== 'configure'
   const { changes, record } = settingChanges(image, request, stored, group, { completes, isBare })
-  const defaults = Object.entries(completes ? newQueueConfigs(groupId) : {}).filter(
+  const deadLetters = action === 'join' && {
+    [QUEUE_CONFIGS.deadLetterTopic]: deadLetterTopicFor(groupId, mainTopics),
+  }
+  const defaults = Object.entries(completes ? { ...newQueueConfigs(groupId), ...deadLetters } : {}).filter(
     ([name]) => !stored.has(name),
   )
   const wanted = new Map([...defaults, ...changes])
@@ -107,25 +125,37 @@ export function planQueue(
   else if (isChanged) metadata.change(resource, new Map([...wanted, ...record]))
   else metadata.change(resource, record, 'optional')
 
-  const mainTopics = action === 'join' ? request.topics : [mainTopicOf(request, group)]
   const plan = { metadata, configs, mainTopics, isBare, starting: [] }
   const topics = new TopicPlanner(metadata, request, configs, isExplicit || !group)
-  const adoptable = (name: string): boolean => metadata.findTopic(name) !== null && !isCompacted(name)
+  // A worker also reads a topic that cannot list its queue.
+  const adoptable = (name: string): boolean => {
+    const queues = splitList(metadata.configsOf(topicResource(name)).get(RETAINING_GROUPS) ?? '')
+    return (
+      metadata.findTopic(name) !== null &&
+      !isCompacted(name) &&
+      isListable(groupId) &&
+      queues.length < RETAINING_GROUPS_MAX
+    )
+  }
   if (isBare || (action === 'configure' && !group)) return plan
-  if (action === 'join' && group) {
+  if (action === 'join' && group && !returns) {
     for (const name of mainTopics)
       if (!group.started.includes(name) && adoptable(name)) topics.adopt(name, NO_CHANGES, 'optional')
     return plan
   }
 
-  const lacks = (name: string): boolean => completes || !group?.topics.includes(name)
+  const lacks = (name: string): boolean => completes || ended.includes(name) || !group?.topics.includes(name)
   const settings = topicSettingsOf(configs)
   const named = queueTopics(groupId, settings)
   // A worker creates no topic for jobs, because the program may be about to create it with other partitions or configs.
   const jobTopics =
     action === 'join' ? mainTopics.filter(adoptable) : action === 'configure' ? [] : mainTopics
   const template = topics.addMain(mainTopics[0]!, jobTopics.filter(lacks))
-  const priorities = namesOf(named, 'priority').filter(lacks)
+  // A running handle may have added jobs to a removed priority since the deletion.
+  const former = otherPriorities(groupId, prioritiesOf(configs), ended).map((each) =>
+    priorityTopic(groupId, each),
+  )
+  const priorities = [...namesOf(named, 'priority'), ...former].filter(lacks)
   for (const name of priorities) topics.addPriority(name, template)
   for (const name of namesOf(named, 'outcomes')) topics.addOutcomes(name, template, completes)
   const isRedirected = settings.deadLetterTopic !== topicSettingsOf(stored).deadLetterTopic
@@ -134,11 +164,23 @@ export function planQueue(
     for (const name of namesOf(named, 'dead-letters')) topics.addDeadLetters(name, template)
   const problem =
     completes || metadata.created.length > 0 || (isRedirected && action !== 'configure')
-      ? findNamingProblem(groupId, mainTopics, settings)
+      ? findNamingProblem(groupId, action === 'join' ? null : mainTopics, settings)
       : null
   if (problem !== null) throw new Rejection('INVALID_REQUEST', problem)
   const main = action === 'join' ? mainTopics.filter((name) => image.topicsByName.has(name)) : jobTopics
-  return { ...plan, starting: [...main.filter(lacks), ...priorities] }
+  return { ...plan, starting: [...new Set([...main.filter(lacks), ...priorities])] }
+}
+
+/** A worker cannot choose a dead-letter topic, so its queue gets a valid one whatever its name and topics are. */
+function deadLetterTopicFor(groupId: string, topics: readonly string[]): string {
+  let name = ownDeadLetterTopic(
+    groupId
+      .replace(/[^\w.-]/g, '_')
+      .replace(/^__+/, '_')
+      .slice(0, NAME_LENGTH_MAX),
+  )
+  while (topics.includes(name)) name = ownDeadLetterTopic(name)
+  return name
 }
 
 export function topicSettingsOf(configs: ConfigEntries): TopicSettings {

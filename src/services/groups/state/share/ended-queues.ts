@@ -30,6 +30,10 @@ export class EndedQueues {
     return this.#ends.has(keyOf({ groupId, topicId }))
   }
 
+  topicIdsOf(groupId: string): string[] {
+    return [...this.#ends.values()].flatMap(({ key }) => (key.groupId === groupId ? key.topicId : []))
+  }
+
   /** @returns Null if the queue had no position in the partition. */
   find(groupId: string, topicId: string, partition: number): PartitionEnd | null {
     const end = this.#ends.get(keyOf({ groupId, topicId }))?.value!.partitions[partition]

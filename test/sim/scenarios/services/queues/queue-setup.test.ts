@@ -2,7 +2,7 @@
 import { describe, expect, it } from 'vitest'
 import { Prng } from '../../../../../src/env/sim/prng.ts'
 import { librdkafkaPartitioner, RejectError, text } from '../../../../../src/index.ts'
-import { deleteIdleQueue } from '../../../../../src/transfer/delete-queue.ts'
+import { deleteIdleQueue } from '../../../../../src/transfer/queue-commands.ts'
 import { SimCluster } from '../../../support/sim-cluster.ts'
 
 const FIRST_SEED = Number(process.env.SEED ?? 1)
@@ -145,6 +145,22 @@ describe('a queue that a worker starts', () => {
     expect(await configOf('q', 'retention.share.groups')).toBe('q')
   })
 
+  it.each([
+    ['billing:eu, 2', 'billing_eu__2-dead-letters'],
+    ['other', 'other-dead-letters-dead-letters'],
+  ])(
+    'gets a valid dead-letter topic as %s, also on a topic that lists 32 queues',
+    async (group, deadLetterTopic) => {
+      const { run, admin, send, plain, work } = await start()
+      const name = 'other-dead-letters'
+      const full = Array.from({ length: 32 }, (_, at) => `q${at}`).join()
+      await run(admin.createTopics([{ name, configs: { 'retention.share.groups': full } }]))
+      await send('early', name)
+      expect(await work(plain({ group, topics: [name] }))).toEqual(['early'])
+      expect((await run(admin.describeQueues([group])))[0].settings).toMatchObject({ deadLetterTopic })
+    },
+  )
+
   it('keeps the choice to drop failed jobs, and runs on a compacted topic', async () => {
     const { run, admin, operator, plain, work, topics } = await start()
     await run(admin.createTopics([{ name: 'q', configs: { 'cleanup.policy': 'compact' } }]))
@@ -225,6 +241,22 @@ describe('a deleted queue whose topic stays', () => {
     expect(await work(open())).toEqual([7])
   })
 
+  it.each(['open', 'plain'])('J19: comes back whole after a seek, for a worker of %s', async (worker) => {
+    const world = await start()
+    const { run, admin, open, work, settingsOf, configOf } = world
+    await finish(world)
+    await run(open().destroy())
+    await run(
+      admin.alterQueueOffsets(
+        'q',
+        [0, 1].map((partition) => ({ topic: 'q', partition, offset: 0 })),
+      ),
+    )
+    expect(await work(world[worker]())).toHaveLength(4)
+    expect(await settingsOf()).toMatchObject(DEFAULTS)
+    expect(await configOf('q', 'retention.share.groups')).toBe('q')
+  })
+
   it('J19: comes back whole for a worker that was cut off', async () => {
     const world = await start()
     const { run, cluster, open, send, settingsOf } = world
@@ -279,6 +311,19 @@ describe('a priority', () => {
     expect((await work(open())).sort()).toEqual(['restarted', 'running'])
   })
 
+  it('J20: is still read if the queue is deleted too', async () => {
+    const { run, admin, open, plain, work } = await start()
+    const jobs = open(URGENT)
+    await run(jobs.counts())
+    await run(admin.deleteGroups(['q']))
+    await run(jobs.add('first', { priority: 'urgent' }))
+    expect(await work(plain({ topics: ['q-priority-urgent', 'q'] }))).toEqual(['"first"'])
+    await run(admin.configureQueue('q', { priorities: ['normal'] }))
+    await run(admin.deleteGroups(['q']))
+    await run(jobs.add('second', { priority: 'urgent' }))
+    expect(await work(open())).toEqual(['second'])
+  })
+
   it('gets its topic from configureQueue', async () => {
     const { run, admin, topics } = await start()
     await run(admin.createQueue('q'))
@@ -316,7 +361,7 @@ it('adds and redrives the jobs of an ordered queue to the partitions that their 
 })
 
 it.each([false, true])(
-  "frees a redriven job's name while another queue lags (restart: %s)",
+  "holds no name and lists no job for another queue's redrive (restart: %s)",
   async (restarts) => {
     const { run, cluster, client, open, work } = await start()
     const other = () => client().jobs('other', { topic: 'q' })
@@ -327,11 +372,21 @@ it.each([false, true])(
     await work(other())
     await work(open(), () => Promise.reject(new RejectError('no')))
     await run(jobs.redrive())
-    await work(open())
+    expect(await run(other().list())).toEqual([])
     if (restarts) await cluster.restart(cluster.hosts[0], 'close')
     expect((await run(jobs.add(2, { name: 'n' }))).duplicate).not.toBe(true)
   },
 )
+
+it('J18: redrives at once leave alone what fails meanwhile', async () => {
+  const { run, cluster, client, open } = await start()
+  const jobs = open()
+  await run(Promise.all([1, 2, 3].map((value) => jobs.add(value))))
+  void jobs.run(() => Promise.reject(new RejectError('no')), { onError() {} })
+  await cluster.pass(3000)
+  const counts = await run(Promise.all([1, 2, 3].map(() => client().admin().redriveDeadLetters('q'))))
+  expect(counts.sort()).toEqual([0, 0, 3])
+})
 
 it('writes nothing of a queue if one of its topics is invalid', async () => {
   const { run, admin, topics } = await start()

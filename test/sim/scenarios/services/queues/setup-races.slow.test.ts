@@ -3,7 +3,7 @@ import { expect, it } from 'vitest'
 import { Prng } from '../../../../../src/env/sim/prng.ts'
 import { json } from '../../../../../src/index.ts'
 import { configsOf, GROUP_RESOURCE } from '../../../../../src/metadata/cluster-image.ts'
-import { deleteIdleQueue } from '../../../../../src/transfer/delete-queue.ts'
+import { deleteIdleQueue } from '../../../../../src/transfer/queue-commands.ts'
 import { SimCluster } from '../../../support/sim-cluster.ts'
 
 const FIRST_SEED = Number(process.env.SEED ?? 1)

@@ -1,9 +1,18 @@
-/** Deletes a queue that has no unfinished jobs, and keeps its topics and settings. The command offers this; the client's API does not. */
+/** The changes of a queue that the command offers, and the client's API does not. */
 import { alterQueue, UnsupportedQueueError } from '../client/admin/alter-queue.ts'
 import type { Client } from '../client/client.ts'
+import { setUpWorker } from '../client/queue/worker-setup.ts'
 import { requestsOf } from './cluster-queries.ts'
 
-/** @returns Whether a new queue of the name starts where this one ended. On Kafka, the group is deleted whatever it holds. */
+/** Creates a queue on a topic that exists, as a worker of `client.queue()` would. On Kafka it does nothing. */
+export async function createOnTopic(client: Client, group: string, topic: string): Promise<void> {
+  await setUpWorker(requestsOf(client).cluster, { group, topics: [topic], from: null })
+}
+
+/**
+ * Deletes a queue that has no unfinished jobs, and keeps its topics and settings.
+ *
+ * @returns Whether a new queue of the name starts where this one ended. On Kafka, the group is deleted whatever it holds. */
 export async function deleteIdleQueue(
   client: Client,
   groupId: string,
