@@ -1,11 +1,5 @@
 /** The group and topic configs that make a share group a queue, with their values in a new one. */
-import {
-  namesOf,
-  ownDeadLetterTopic,
-  queueTopics,
-  type QueueTopic,
-  type TopicSettings,
-} from './queue-topics.ts'
+import { namesOf, ownDeadLetterTopic, queueTopics, type TopicSettings } from './queue-topics.ts'
 
 /** The group config that stores each setting of a queue. */
 export const QUEUE_CONFIGS = {
@@ -87,14 +81,14 @@ export function findNamingProblem(
   if (given !== null && !isListable(groupId)) return 'its name has a comma, or a space at an end'
   const mainTopics = given ?? []
   const topics = queueTopics(groupId, settings)
-  const named = (...roles: QueueTopic['role'][]): string[] => namesOf(topics, ...roles)
-  const chosen = [...mainTopics, ...named('dead-letters')]
-  if (named('priority', 'outcomes').some((name) => chosen.includes(name)))
+  const [extra, deadLetters] = [namesOf(topics, 'priority', 'outcomes'), namesOf(topics, 'dead-letters')]
+  const chosen = [...mainTopics, ...deadLetters]
+  if (extra.some((name) => chosen.includes(name)))
     return 'its topic or dead-letter topic has the name of the topic of a priority, or of its outcomes'
-  const misnamed = [...chosen, ...named('priority', 'outcomes')].find((name) => !TOPIC_NAME.test(name))
+  const misnamed = [...chosen, ...extra].find((name) => !TOPIC_NAME.test(name))
   if (misnamed !== undefined)
     return `${JSON.stringify(misnamed.slice(0, 300))} cannot name a topic. Use up to 249 letters, digits, '.', '_' and '-', or give createQueue its topic and dead-letter topic`
-  return named('dead-letters').some((name) => mainTopics.includes(name))
+  return deadLetters.some((name) => mainTopics.includes(name))
     ? 'its dead-letter topic is its own topic'
     : null
 }

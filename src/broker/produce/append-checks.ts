@@ -24,7 +24,7 @@ import {
   staleTokenMessage,
 } from '../../records/append-conditions.ts'
 import { isLogAppendTime, isTransactional, type BatchHeader } from '../../records/batch-header.ts'
-import type { NamedRecord } from '../../records/job-names.ts'
+import { NO_READER, type NamedRecord } from '../../records/job-names.ts'
 import type { RecordsJob, RecordsResult } from '../../records/produced-records.ts'
 import type { Partition } from '../../replication/partition.ts'
 import type { PartitionRegistry } from '../partitions/partition-registry.ts'
@@ -38,7 +38,6 @@ import {
 import type { DeduplicationPort } from './deduplication-port.ts'
 import type { JobNamesPort } from './job-names-port.ts'
 import type { KeyConditions } from './key-conditions.ts'
-import { NO_READER } from '../../records/job-names.ts'
 import { KeyPlacement } from './key-placement.ts'
 import { isCountStale, noteCountedAppend } from './partition-count-fence.ts'
 import type { TokenFences } from './token-fences.ts'

@@ -1,4 +1,5 @@
 /** Compares a declared queue with a cluster, and has the cluster validate its change. */
+import { replaceRange } from '../../base/arrays.ts'
 import type { ConfigEntry } from '../../client/admin/admin-types.ts'
 
 import { alterQueue, createQueue } from '../../client/admin/alter-queue.ts'
@@ -102,7 +103,7 @@ export async function planQueue(
     name,
     detail,
   }))
-  differences.unshift(...(topicPlan.withQueue ?? []))
+  replaceRange(differences, 0, 0, topicPlan.withQueue ?? [])
   if (lacksDeadLetters)
     differences.push({
       action: 'create',

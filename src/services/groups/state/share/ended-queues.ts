@@ -61,7 +61,7 @@ export class EndedQueues {
         const logEnd = offsets.get(`${topic.name} ${partition}`)
         const passed = Math.max(nextOffset, state.ranges.marks.endOffset)
         // After a loss, new jobs have offsets that the state has passed. The state's epoch lets the next leader find those.
-        if (state.predatesLoss(lossEpoch ?? 0)) return { offset: passed, leaderEpoch: state.logEpoch }
+        if (state.predatesLoss(lossEpoch)) return { offset: passed, leaderEpoch: state.logEpoch }
         return { offset: Math.max(logEnd ?? 0, passed), leaderEpoch }
       })
       return { kind: 'ShareEnd', key: { groupId, topicId: topic.id }, value: { partitions } }
