@@ -234,10 +234,16 @@ export class AssignedPartition {
     return this.isHeldByWorker && this.#undelivered !== this.leftover
   }
 
-  /** @internal Whether `dropBeyond` may be called: nothing uses the prefetched records, and the broker seems to have them still. */
+  /** @internal Whether `dropBeyond` may be called: nothing uses the prefetched records, and the broker seems to have them still, or they may stay unread for ever. */
   get mayDrop(): boolean {
-    const isSound = this.error === null && this.failureCount === 0 && !this.chunks.peek()?.badRecord
-    return isSound && this.#undelivered === this.leftover && this.inFlightGeneration !== this.generation
+    // Keep a bad record while its dead letter may be on its way.
+    const isCopying = Boolean(this.chunks.peek()?.badRecord) && this.cancelBackoff === null
+    const isSound = this.error === null && this.failureCount === 0 && !isCopying
+    return (
+      (isSound || this.isPaused) &&
+      this.#undelivered === this.leftover &&
+      this.inFlightGeneration !== this.generation
+    )
   }
 
   get #undelivered(): DecodedRecords<unknown, unknown> | null {
@@ -249,7 +255,7 @@ export class AssignedPartition {
     const { leftover, fetchedBytes } = this
     const chunk = leftover?.chunk ?? this.currentChunk()
     if (chunk === null || (bytes > 0 && chunk.isLeast && chunk.size === fetchedBytes)) return
-    const offset = leftover?.batch.records[leftover.index]!.offset ?? chunk.nextOffset
+    const offset = this.position
     const kept = chunk.excerpt(offset, bytes)
     chunk.isLeast = kept.isLeast = true
     if (kept.size === fetchedBytes) return

@@ -36,6 +36,7 @@ const UNKNOWN_PARTITION_WAIT_MS = 10_000
  * default.
  */
 const PARTIAL_BATCH_BYTES_MAX = 64 * 1024 * 1024
+const SMALL_CHUNK_BYTES = 16_384
 
 export type PartitionResponse = ResponseOf<'Fetch'>['responses'][number]['partitions'][number]
 
@@ -217,6 +218,8 @@ export class FetchResponses {
       this.#cluster.monitor.counters.consumer.bytes += chunk.size
       partition.batchBytes = chunk.batchBytes
       if (partition.fetchedBytes + chunk.size > heldMax) return
+      // A few records that wait for long must not keep a large response in memory.
+      if (chunk.size < SMALL_CHUNK_BYTES && records.buffer.byteLength > 16 * SMALL_CHUNK_BYTES) chunk.detach()
       partition.chunks.push(chunk)
       partition.servedIndex = this.#responseCount
       partition.isLive = false

@@ -7,13 +7,18 @@
  * Invariants:
  * - The shares, the borrowed bytes and the decompressed bytes each total at most `prefetchBytesMax`. The responses in flight and the
  *   records of running turns come on top.
- * - A partition that can be read keeps at least half of a batch, so it fetches the batch at most twice for that reason.
+ * - A partition that can be read keeps at least half of a batch, and some keep all of it, so less than twice the bytes are fetched.
  */
+import { minOf } from '../../base/arrays.ts'
 import type { AssignedPartition } from './assigned-partition.ts'
 import type { FetchConfig } from './fetch-responses.ts'
 
 /** Borrowed memory is taken back once none has been left for this long, in ms. A fast reader frees some before. */
 const RECLAIM_AFTER_MS = 250
+/** Batches are cut only while one of each partition totals at most this many times `prefetchBytesMax`. Beyond that, all would be cut. */
+const CUT_FACTOR_MAX = 3.25
+/** How long a deserializer may first keep borrowed memory from a waiting partition, in ms. It doubles, so that a slow one finishes. */
+const DESERIALIZER_MS = 3000
 
 export class PrefetchBuffer {
   shareBytes = 0
@@ -22,6 +27,11 @@ export class PrefetchBuffer {
   /** What the partitions that are not paused leave of `prefetchBytesMax`. */
   #freeBytes = 0
   #reclaimAtMs = Infinity
+  /** For a partition that waits for its deserializer: that wait, its start, and how long it may take. */
+  readonly #waits = new WeakMap<
+    AssignedPartition,
+    { awaited: Promise<void>; sinceMs: number; limitMs: number }
+  >()
   readonly #config: FetchConfig
 
   constructor(config: FetchConfig) {
@@ -78,13 +88,34 @@ export class PrefetchBuffer {
     const borrowers = partitions.filter((one) => this.#borrowedBy(one) > 0 && one.mayDrop)
     const stopped = borrowers.filter((one) => (neededBytes > 0 ? one.isStopped : one.isPaused))
     const dropsStopped = 2 * sum(stopped, (one) => this.#borrowedBy(one)) >= this.#config.prefetchBytesMax
-    for (const one of dropsStopped ? stopped : borrowers.sort((a, b) => b.fetchedBytes - a.fetchedBytes)) {
+    const roundBytes = sum(partitions, (one) => (one.isPaused ? 0 : one.batchBytes))
+    const cut = roundBytes <= CUT_FACTOR_MAX * this.#config.prefetchBytesMax ? borrowers : []
+    const nextMs = neededBytes > 0 ? minOf(borrowers.map((one) => this.#dropIfHung(one, nowMs))) : Infinity
+    this.measure(partitions)
+    for (const one of dropsStopped ? stopped : cut.sort((a, b) => b.fetchedBytes - a.fetchedBytes)) {
       if (!dropsStopped && (neededBytes === 0 || this.spareBytes >= neededBytes)) break
       this.spareBytes += this.#borrowedBy(one)
       one.dropBeyond(dropsStopped ? 0 : this.shareBytes)
       this.spareBytes -= this.#borrowedBy(one)
     }
     this.measure(partitions)
+    return nextMs
+  }
+
+  /** Drops the records of a partition whose deserializer hangs, and lets it rest. @returns When to look again. */
+  #dropIfHung(partition: AssignedPartition, nowMs: number): number {
+    const awaited = partition.chunks.peek()?.awaited ?? null
+    if (awaited === null) return nowMs + DESERIALIZER_MS
+    const last = this.#waits.get(partition)
+    const wait =
+      last?.awaited === awaited
+        ? last
+        : { awaited, sinceMs: nowMs, limitMs: last?.limitMs ?? DESERIALIZER_MS }
+    this.#waits.set(partition, wait)
+    if (nowMs < wait.sinceMs + wait.limitMs) return wait.sinceMs + wait.limitMs
+    partition.dropBeyond(0)
+    wait.limitMs *= 2
+    partition.notBeforeMs = nowMs + 2 * wait.limitMs
     return Infinity
   }
 

@@ -271,8 +271,8 @@ export const QUEUE_CONTROL_BUGS: readonly PlantedBug[] = [
   {
     id: 'redrive-keeps-old-progress',
     file: 'src/client/admin/admin-dead-letters.ts',
-    find: 'await lock.acquire()\n    // Read the progress again, because the previous holder of the lock may have moved it.\n    const scope = await scopeOf(requests, groupId, options)',
-    replace: 'const scope = await scopeOf(requests, groupId, options)\n    await lock.acquire()',
+    find: 'await scopeOf(requests, groupId, { ...options, upTo })',
+    replace: '{ ranges: pending, chosen: null, limit: options.limit ?? Infinity, upTo }',
     what: 'a redrive sends what the previous holder of the lock has sent',
     breaks: ['J18'],
     scenarios: [],

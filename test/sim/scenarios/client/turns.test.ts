@@ -150,3 +150,72 @@ it.each(range(LAST_SEED - FIRST_SEED + 1).map((index) => draw(FIRST_SEED + index
     check(backlogBytes, 'the fetched bytes').toBeLessThan((fits ? 1.1 : 2) * logBytes + droppedBytes)
   },
 )
+
+it.each(['is paused at a bad record', 'has a deserializer that hangs'])(
+  'gives a large batch its turn beside a backlog that %s',
+  async (fault) => {
+    await using scene = await startScene({ old: 24, live: 1 })
+    const batch = range(16).map(() => 'x'.repeat(VALUE_BYTES))
+    for (const partition of range(24)) await scene.send(batch, partition, 'old')
+    const deserialize = (bytes) => {
+      if (bytes[0] === 'y'.charCodeAt(0)) return 'live'
+      if (fault.includes('hangs')) return new Promise(() => undefined)
+      throw new Error('bad')
+    }
+    const options = { topics: ['old', 'live'], from: 'beginning', prefetchBytesMax: 32 * KIB }
+    const consumer = scene.world.client('a').consumer({ ...options, value: { deserialize } })
+    const seen = []
+    void (async () => {
+      for (;;) {
+        try {
+          for await (const { value } of consumer) seen.push(value)
+          return
+        } catch ({ topic, partition }) {
+          consumer.pause([{ topic, partition }])
+        }
+      }
+    })()
+    await scene.world.clock.advance(5000)
+    await scene.send(
+      range(16).map(() => 'y'.repeat(VALUE_BYTES)),
+      0,
+      'live',
+    )
+    await scene.world.clock.advance(30_000)
+    expect(seen).toHaveLength(16)
+  },
+)
+
+it('resets a partition whose dropped records follow a gap, and are gone', async () => {
+  await using scene = await startScene({ old: 1, live: 8 })
+  const { world, driver, admin } = scene
+  const values = (count) => range(count).map(() => 'x'.repeat(1000))
+  const producer = driver.producer({ transactionalId: 't' })
+  for (let count = 0; count < 40; count++)
+    await world.run(
+      producer.transaction((own) => own.sendAll(values(10).map((value) => ({ topic: 'old', value })))),
+    )
+  const options = {
+    topics: ['old', 'live'],
+    from: 'beginning',
+    prefetchBytesMax: 250_000,
+    onOutOfRange: 'beginning',
+  }
+  const consumer = world.client('a').consumer(options)
+  await world.run(consumer.ready())
+  await world.clock.advance(1500)
+  const offsets = []
+  void (async () => {
+    for await (const record of consumer) {
+      if (record.topic === 'live') await scene.sleep(1)
+      else if (offsets.push(record.offset) === 10) consumer.pause([record])
+    }
+  })()
+  await world.run(() => offsets.length === 10)
+  for (const partition of range(8)) await scene.send(values(300), partition, 'live')
+  await world.clock.advance(5000)
+  await world.run(admin.deleteRecords([{ topic: 'old', partition: 0, before: 330 }]))
+  consumer.resume()
+  await world.clock.advance(10_000)
+  expect([offsets[10], offsets.at(-1)]).toEqual([330, 438])
+})
