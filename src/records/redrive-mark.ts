@@ -33,11 +33,12 @@ export function findReservingQueue(
 }
 
 /**
- * Whether a job holds no name because of its mark. In a topic with several queues, an add would otherwise join a job that all but one of
- * them pass over. The checksum is ignored, because an error here only lets a namesake in.
+ * The queue that a mark names, if it is for this topic. The checksum is ignored, because this only decides who holds a job's name: an error
+ * can let a namesake in, but skips no job.
  */
-export function freesName(mark: Uint8Array | null, topic: string, queues: readonly string[]): boolean {
-  return mark !== null && queues.length > 1 && decodeUtf8(mark, 0, mark.length).startsWith(`${topic} `)
+export function findMarkedQueue(mark: Uint8Array | null, topic: string): string | null {
+  const [markedTopic, , ...queue] = mark === null ? [] : decodeUtf8(mark, 0, mark.length).split(' ')
+  return markedTopic === topic ? queue.join(' ') : null
 }
 
 function prefixOf(topic: string, { key, value }: Contents): string {

@@ -24,7 +24,7 @@ it.each([
 })
 
 it.each([
-  ['jobs', {}, 'jobs --topic work'],
+  ['jobs', {}, 'jobs --topic work --dead-letter-topic jobs-dead-letters'],
   ['my jobs', {}, "'my jobs' --topic work --dead-letter-topic work-dead-letters"],
   ['my jobs', { deadLetterTopic: 'failed' }, "'my jobs' --topic work"],
 ])(

@@ -31,7 +31,16 @@ export class RedriveSender {
   /** @throws {ClientError} The first failure, after every record is acknowledged or has failed. */
   async send(records: readonly RedrivenRecord[], signal: AbortSignal | undefined): Promise<void> {
     const results = await Promise.allSettled(records.map((record) => this.#sendOne(record, signal)))
-    for (const result of results) if (result.status === 'rejected') throw result.reason
+    // After partitions were added, a topic may refuse a key in its former partition, along with the rest of that batch.
+    const moved: RedrivenRecord[] = []
+    for (const [index, result] of results.entries()) {
+      if (result.status === 'fulfilled') continue
+      if (records[index]!.partition === undefined || !isMisplaced(result.reason)) throw result.reason
+      moved.push({ ...records[index]!, partition: undefined })
+    }
+    if (moved.length === 0) return
+    await this.#cluster.metadata.update('request failed')
+    await this.send(moved, signal)
   }
 
   async close(): Promise<void> {
@@ -55,11 +64,6 @@ export class RedriveSender {
       } catch (error) {
         if (error instanceof FencedError && this.#token === undefined)
           error.message += `. To redrive to a fenced topic, hold its lock and pass the token`
-        // Partitions were added since the job failed, and its key belongs in another one.
-        if (record.partition !== undefined && isMisplaced(error)) {
-          await this.#cluster.metadata.update('request failed')
-          return this.#compressAndSend({ ...record, partition: undefined }, options)
-        }
         if (!isTooLarge(error) || compression === COMPRESSIONS.at(-1)) throw error
       }
     }

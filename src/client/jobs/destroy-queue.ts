@@ -55,6 +55,8 @@ export async function destroyQueue(call: Call, assumedTopic = call.groupId): Pro
   const isMillrace = await isMillraceCluster(requests, attempted, options)
   if (isMillrace) await checkRights(call, attempted)
   const groups = await listGroups(requests, options)
+  const hasProgress = groups.some((each) => each.groupId === redriveGroupOf(groupId))
+  if (isMillrace && hasProgress) await checkRights({ ...call, groupId: redriveGroupOf(groupId) }, attempted)
   const users = await findOtherUsers(call, groups, attempted)
   const schedules: ScheduleDescription[] = []
   const planned = isMillrace ? await destroy([...users.keys()], true) : []
@@ -64,7 +66,7 @@ export async function destroyQueue(call: Call, assumedTopic = call.groupId): Pro
       pushAll(schedules, await client.listSchedules({ ...options, topic }))
   for (const { topic, name } of schedules) await client.removeSchedule(topic, name, options)
   const done = await (isMillrace ? destroy([...users.keys()], false) : destroyOnKafka(call, assumedTopic))
-  if (groups.some((each) => each.groupId === redriveGroupOf(groupId))) await deleteProgress(call, isMillrace)
+  if (hasProgress) await deleteProgress(call, isMillrace)
 
   // A repeated request no longer finds all the topics that the first has found.
   const topics = [...new Map([...planned, ...done].map((topic) => [topic.name, topic])).values()]
@@ -128,7 +130,7 @@ async function checkRights({ requests, groupId, options }: Call, attempted: stri
   if (mayDelete !== true)
     throw new ClientError(
       'GROUP_AUTHORIZATION_FAILED',
-      `${attempted}: this user may not delete it. Grant DELETE on its group`,
+      `${attempted}: this user may not delete it. Grant DELETE on group ${show(groupId)}`,
     )
   // Without this right, the list of groups silently lacks those that the user may not describe.
   if (seesAll !== true)

@@ -27,7 +27,7 @@ import { isConsumedCondition } from '../consumed-conditions.ts'
 import { copyOptions } from '../copy-argument.ts'
 import { headerPairs } from '../producer/header-pairs.ts'
 import { NAMING, nameBytesOf, type NamedWriteOptions } from '../producer/job-options.ts'
-import { isMisplaced, KeyConflictError } from '../producer/condition-errors.ts'
+import { KeyConflictError } from '../producer/condition-errors.ts'
 import type { CapturedRecord } from '../producer/captured-record.ts'
 import type { Delivery } from '../producer/producer-options.ts'
 import { Producer } from '../producer/producer.ts'
@@ -99,7 +99,7 @@ const NAMED_JOB_OPTIONS = { priority: true, ...CALL_OPTIONS } as const satisfies
   true
 >
 
-/** How often a job is sent again after partitions were added, and the step by which the pause before that grows. */
+/** How often a named job is sent again after partitions were added, and the step by which the pause before that grows. */
 const REROUTES = { countMax: 10, pauseMs: 100 }
 
 /** How long `add` retries a lookup or a cancellation of a name, in ms. It outlasts the same outages as the send does by default. */
@@ -500,9 +500,8 @@ export class Jobs<V = unknown, R = unknown> {
     }
     const send = (sendOptions: NamedWriteOptions, attempt = 0): Promise<Delivery> =>
       producer.send(record, sendOptions).catch(async (error: unknown) => {
-        if (!(error instanceof KeyConflictError || isMisplaced(error)) || attempt === REROUTES.countMax)
-          throw error
-        // Partitions were added, so the name or key belongs to another one now.
+        if (!(error instanceof KeyConflictError) || attempt === REROUTES.countMax) throw error
+        // Partitions were added, so the name belongs to another one now.
         await pause(clock, attempt * REROUTES.pauseMs, attempted, signal)
         await this.#requests.refresh({ signal })
         return send(sendOptions, attempt + 1)

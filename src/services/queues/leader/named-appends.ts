@@ -15,10 +15,10 @@ import {
   type NamedRecord,
 } from '../../../records/job-names.ts'
 import type { Original } from '../../../records/record-ids.ts'
-import { freesName } from '../../../records/redrive-mark.ts'
+import { findMarkedQueue } from '../../../records/redrive-mark.ts'
 import type { Partition } from '../../../replication/partition.ts'
 import type { ShareCoordination } from './share-coordination.ts'
-import { NOTED_PERCENT } from '../partition/job-names.ts'
+import { NOTED_PERCENT, type NamedJob } from '../partition/job-names.ts'
 import { SharePartition } from '../partition/share-partition.ts'
 
 /**
@@ -78,11 +78,12 @@ export class NamedAppends implements JobNamesPort {
     const seen = new Set<string>()
     const adding: number[] = []
     const replacing: number[] = []
-    for (const { index, name, isReplacement } of records) {
-      const holder = sources.reduce<Original | null>(
-        (found, { names }) => found ?? names.findHolder(name),
-        null,
-      )
+    for (const { index, name, isReplacement, redriveMark } of records) {
+      // A redriven job runs in only one queue of the topic. A new job that the others must run too replaces it, instead of joining it.
+      const mayJoin = (job: NamedJob | null): boolean =>
+        job !== null &&
+        (job.isRedriven !== true || queues.length === 1 || redriveMark !== null || isReplacement)
+      const holder = sources.map(({ names }) => names.findHolder(name)).find(mayJoin) ?? null
       if (holder !== null && !isReplacement) duplicates.push([index, holder])
       else if (seen.has(name) && !isReplacement) repeats.push([index, null])
       if (holder === null) adding.push(index)
@@ -112,16 +113,19 @@ export class NamedAppends implements JobNamesPort {
     timestampOf: (record: NamedRecord) => number,
   ): void {
     for (const groupId of this.#queuesOf(partition))
-      this.#shares
-        .find(groupId, partition)
-        ?.names.appended(() =>
-          records
-            .filter(({ redriveMark }) => !freesName(redriveMark, partition.topic, this.#queuesOf(partition)))
-            .map((record) => [
-              record.name,
-              { offset: baseOffset + record.index, timestamp: timestampOf(record), dueMs: record.dueMs },
-            ]),
-        )
+      this.#shares.find(groupId, partition)?.names.appended(() =>
+        records.flatMap((record): [string, NamedJob][] => {
+          const { name, index, dueMs, redriveMark } = record
+          const marked = findMarkedQueue(redriveMark, partition.topic)
+          const job = {
+            offset: baseOffset + index,
+            timestamp: timestampOf(record),
+            dueMs,
+            isRedriven: marked !== null,
+          }
+          return (marked ?? groupId) === groupId ? [[name, job]] : []
+        }),
+      )
   }
 
   describe(nodeId: number): AppendNote[] {

@@ -19,7 +19,7 @@ import { isReplacement, jobNameOf, nameText } from '../../../records/job-names.t
 import { notBeforeOf } from '../../../records/not-before.ts'
 import { RecordError } from '../../../records/record-error.ts'
 import { readRecords } from '../../../records/record-reader.ts'
-import { freesName, REDRIVE_MARK_HEADER } from '../../../records/redrive-mark.ts'
+import { findMarkedQueue, REDRIVE_MARK_HEADER } from '../../../records/redrive-mark.ts'
 import type { Partition } from '../../../replication/partition.ts'
 import type { DeliveryWindow } from '../delivery/delivery-window.ts'
 import {
@@ -60,6 +60,8 @@ export interface NamedJob {
   readonly timestamp: number
   /** The not-before time in its record, or 0. */
   readonly dueMs: number
+  /** Whether it has the mark of a redrive. */
+  readonly isRedriven?: boolean
 }
 
 export interface NameEntry extends NamedJob {
@@ -75,8 +77,7 @@ export interface JobNamesPorts {
 }
 
 export interface JobNamesOwner {
-  /** The queues in the topic's `retention.share.groups`. */
-  readonly queues: () => readonly string[]
+  readonly groupId: string
   readonly partition: Partition
   readonly window: DeliveryWindow
   readonly budget: NameBudget
@@ -313,12 +314,18 @@ export class JobNames {
     return true
   }
 
-  #add(name: string, { offset, timestamp, dueMs }: NamedJob, firstOffset: number): void {
+  #add(name: string, { offset, timestamp, dueMs, isRedriven = false }: NamedJob, firstOffset: number): void {
     const older = this.findHolder(name)
     if (older !== null)
       this.#replaced.set(older.offset, { name, dueMs: older.dueMs, replacementOffset: offset })
     if (!this.#newest.has(name)) this.#charge(ENTRY_BYTES + name.length)
-    this.#newest.set(name, { offset, timestamp, dueMs, firstOffset: older?.firstOffset ?? firstOffset })
+    this.#newest.set(name, {
+      offset,
+      timestamp,
+      dueMs,
+      isRedriven,
+      firstOffset: older?.firstOffset ?? firstOffset,
+    })
     if (this.#newest.size >= this.#sweepAtCount) this.sweep()
   }
 
@@ -378,7 +385,8 @@ export class JobNames {
         const name = offset >= startOffset && offset < endOffset ? jobNameOf(headers) : null
         if (name === null) continue
         const mark = headers.findLast(({ key }) => key === REDRIVE_MARK_HEADER)?.value ?? null
-        if (freesName(mark, this.#owner.partition.topic, this.#owner.queues())) continue
+        const marked = findMarkedQueue(mark, this.#owner.partition.topic)
+        if (marked !== null && marked !== this.#owner.groupId) continue
         const dueMs = notBeforeOf(headers) ?? 0
         const job = this.#owner.window.findJob(offset, dueMs)
         if (job === null) continue
@@ -386,7 +394,12 @@ export class JobNames {
         // unknown and is set to 0, because those jobs are finished and are not read again.
         if (isReplaced(job))
           this.#replaced.set(offset, { name: nameText(name), dueMs, replacementOffset: offset })
-        else this.#add(nameText(name), { offset, timestamp, dueMs }, isReplacement(headers) ? 0 : offset)
+        else
+          this.#add(
+            nameText(name),
+            { offset, timestamp, dueMs, isRedriven: marked !== null },
+            isReplacement(headers) ? 0 : offset,
+          )
       }
     } catch (error) {
       // Skip a corrupt batch, which a fetch will report. It must not hold back the named jobs before it.

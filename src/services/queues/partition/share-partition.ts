@@ -209,7 +209,7 @@ export class SharePartition {
     }
     const owner = { groupId, partition, window, config, commit: () => this.commit(), onChange }
     this.names = new JobNames(ports, {
-      queues: options.redrives.holders,
+      groupId: options.groupId,
       partition,
       window,
       budget: options.budgets.names,

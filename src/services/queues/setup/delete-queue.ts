@@ -62,7 +62,7 @@ export async function deleteIdleQueue(
     if (count !== 0)
       throw new Rejection(
         'POLICY_VIOLATION',
-        `it ${describeUnfinished(count)}. Let them finish or cancel them, or delete them too with \`millrace queue delete --with-data\``,
+        `it ${describeUnfinished(count)}. Let them finish, skip them with \`millrace queue seek --to-latest\`, or delete them too with \`millrace queue delete --with-data\``,
       )
   }
   checkEmpty(shard.shareGroups.get(groupId))

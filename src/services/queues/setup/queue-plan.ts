@@ -4,6 +4,7 @@
  * Invariant: after the plan, a queue that exists has a topic for each of its priorities and for its outcomes, unless a user who may not
  * create topics has configured it. A new queue also has its dead-letter topic.
  */
+import { crc32c } from '../../../bytes/crc32c.ts'
 import { Rejection } from '../../../controller/operation.ts'
 import { GROUP_RESOURCE, type ClusterImage } from '../../../metadata/cluster-image.ts'
 import { splitList, type ConfigEntries } from '../../../metadata/config-table.ts'
@@ -173,12 +174,12 @@ export function planQueue(
 
 /** A worker cannot choose a dead-letter topic, so its queue gets a valid one whatever its name and topics are. */
 function deadLetterTopicFor(groupId: string, topics: readonly string[]): string {
-  let name = ownDeadLetterTopic(
-    groupId
-      .replace(/[^\w.-]/g, '_')
-      .replace(/^__+/, '_')
-      .slice(0, NAME_LENGTH_MAX),
-  )
+  const valid = groupId
+    .replace(/[^\w.-]/g, '_')
+    .replace(/^__+/, '_')
+    .slice(0, NAME_LENGTH_MAX)
+  const checksum = (crc32c(new TextEncoder().encode(groupId)) >>> 0).toString(16)
+  let name = ownDeadLetterTopic(valid === groupId ? valid : `${valid}-${checksum}`)
   while (topics.includes(name)) name = ownDeadLetterTopic(name)
   return name
 }

@@ -146,7 +146,7 @@ describe('a queue that a worker starts', () => {
   })
 
   it.each([
-    ['billing:eu, 2', 'billing_eu__2-dead-letters'],
+    ['billing:eu, 2', expect.stringMatching(/^billing_eu__2-\w+-dead-letters$/)],
     ['other', 'other-dead-letters-dead-letters'],
   ])(
     'gets a valid dead-letter topic as %s, also on a topic that lists 32 queues',
@@ -347,15 +347,20 @@ it('refuses a misplaced key only in the topics that an ordered queue creates', a
 })
 
 it('adds and redrives the jobs of an ordered queue to the partitions that their keys have now', async () => {
-  const { run, admin, open, work } = await start()
+  const { run, cluster, admin, open, work } = await start()
   const jobs = open({ orderByKey: true, partitions: 1, deduplicationWindowMs: 0 })
-  await run(Promise.all([1, 2, 3, 4].map((value) => jobs.add(value, { key: `k${value}` }))))
+  await run(
+    Promise.all([1, 2, 3, 4].map((value) => jobs.add(value, { [value % 2 ? 'key' : 'name']: `k${value}` }))),
+  )
   const stale = open()
   await run(stale.add(5, { key: 'k5' }))
   await work(open(), () => Promise.reject(new RejectError('no')))
   await run(admin.configureQueue('q', { orderByKey: false }))
   await run(admin.createPartitions([{ name: 'q', count: 4 }]))
-  await run(Promise.all([6, 7, 8].map((value) => stale.add(value, { key: `k${value}` }))))
+  const addAll = () => Promise.allSettled([6, 7, 8].map((value) => stale.add(value, { key: `k${value}` })))
+  expect(await run(addAll())).toMatchObject(Array(3).fill({ reason: { code: 'INVALID_RECORD' } }))
+  await cluster.pass(1000)
+  await run(addAll())
   expect(await run(jobs.redrive())).toBe(5)
   expect((await work(open())).sort()).toEqual([1, 2, 3, 4, 5, 6, 7, 8])
 })
@@ -374,7 +379,17 @@ it.each([false, true])(
     await run(jobs.redrive())
     expect(await run(other().list())).toEqual([])
     if (restarts) await cluster.restart(cluster.hosts[0], 'close')
-    expect((await run(jobs.add(2, { name: 'n' }))).duplicate).not.toBe(true)
+    expect(await run(jobs.get('n'))).toMatchObject({ state: 'waiting' })
+    await run(other().add(2, { name: 'n' }))
+    expect([await work(open()), await work(other())]).toEqual([[2], [2]])
+    await run(jobs.add(3, { name: 'n' }))
+    await work(other())
+    await work(open(), () => Promise.reject(new RejectError('no')))
+    await run(jobs.redrive())
+    await run(open().destroy())
+    await cluster.restart(cluster.hosts[0], 'close')
+    await run(other().add(4, { name: 'n' }))
+    expect(await work(other())).toEqual([4])
   },
 )
 

@@ -44,7 +44,7 @@ it.each(
     const clients = ['web', 'web 2', 'worker', 'operator', 'operator 2'].map((name) => cluster.client(name))
     const admin = clients[3].admin()
     const { clock } = cluster.simulation.env('timer')
-    const sleep = (ms) => new Promise((resolve) => clock.after(ms, resolve))
+    const pass = (ms) => new Promise((resolve) => clock.after(ms, resolve))
     if (keepsTopic) await cluster.run(admin.createTopics([{ name: 'q', partitions: 2 }]))
     const faults = new Set()
     /** The jobs that have ended, and those that must run because no deletion that drops jobs can have met them. */
@@ -96,18 +96,18 @@ it.each(
           .then(count, () => undefined)
       else await using(client.jobs('q'), (jobs) => jobs.destroy().then(count))
       // A call that has failed may still take effect.
-      await sleep(random.below(100))
+      await pass(random.below(100))
       state.droppingCount--
     }
     const crash = async () => {
-      await sleep(RACE_MS / 3)
+      await pass(RACE_MS / 3)
       const host = cluster.leader('__consumer_offsets') ?? cluster.host(1)
       cluster.kill(host, 'crash')
-      await sleep(2000)
+      await pass(2000)
       await cluster.revive(host)
     }
     const repeat = async (pauseMs, step) => {
-      while (state.isRacing) await sleep(random.below(pauseMs)).then(step)
+      while (state.isRacing) await pass(random.below(pauseMs)).then(step)
     }
     const actors = Promise.all([
       ...clients.slice(0, 2).map((client) => repeat(200, () => add(client))),
