@@ -116,9 +116,8 @@ it.each([
   ],
 ])('[dead-letter-failure] failed jobs reach the topic %s', async (topic, remedy) => {
   const cluster = await OperatedCluster.start([1], ONE)
-  await cluster.succeed(
-    'queue configure jobs --from beginning --delivery-limit 1 --dead-letter-topic missing',
-  )
+  await cluster.succeed('queue create jobs --topic orders --from beginning --delivery-limit 1')
+  await cluster.succeed('queue configure jobs --dead-letter-topic missing')
   void cluster
     .client('worker')
     .queue({ group: 'jobs', topics: ['orders'] })
