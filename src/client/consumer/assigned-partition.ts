@@ -263,7 +263,12 @@ export class AssignedPartition {
     this.chunks = new Deque()
     if (kept.size > 0) this.chunks.push(kept)
     this.bufferedBytes = kept.size
-    this.isBehind ||= kept.nextFetchOffset < this.fetchOffset
+    if (kept.nextFetchOffset < this.fetchOffset) {
+      this.isBehind = true
+      // The error belongs after the dropped records, and recurs when they have been fetched.
+      this.error = null
+    }
+
     this.fetchOffset = kept.nextFetchOffset
     this.lastFetchedEpoch = epochAt(chunk.epochs, Math.max(offset, this.fetchOffset - 1))
     this.guess.forget()

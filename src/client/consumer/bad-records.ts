@@ -5,15 +5,23 @@
  */
 import { ClientError } from '../client-error.ts'
 import type { Cluster } from '../cluster/cluster.ts'
+import type { AssignedPartition } from './assigned-partition.ts'
 import type { DeserializePolicy } from './consumer-options.ts'
 import type { DeadLetterWriter } from './dead-letter-writer.ts'
 import type { BadRecord } from './fetched-chunk.ts'
+
+/** The copy of a partition's latest bad record. It outlasts the record, which may be dropped and fetched again. */
+interface Copy {
+  readonly generation: number
+  readonly offset: number
+  state: 'pending' | 'written' | ClientError
+}
 
 export class BadRecords {
   readonly #cluster: Cluster
   readonly #writer: DeadLetterWriter
   readonly #onSettled: () => void
-  readonly #copies = new WeakMap<BadRecord, 'pending' | 'written' | ClientError>()
+  readonly #copies = new WeakMap<AssignedPartition, Copy>()
   readonly #warnedTopics = new Set<string>()
 
   /**
@@ -30,10 +38,10 @@ export class BadRecords {
    * Returns and clears the error of the record's failed dead-letter copy, if any. The next `maySkip` then retries the
    * copy.
    */
-  takeFailure(bad: BadRecord): ClientError | null {
-    const copy = this.#copies.get(bad)
+  takeFailure(partition: AssignedPartition, bad: BadRecord): ClientError | null {
+    const copy = this.#stateOf(partition, bad)
     if (!(copy instanceof ClientError)) return null
-    this.#copies.delete(bad)
+    this.#copies.delete(partition)
     return copy
   }
 
@@ -44,9 +52,9 @@ export class BadRecords {
    *
    * @throws {ClientError} `CLIENT_BAD_FORMAT` if the policy is 'throw', or the record is from the dead-letter topic.
    */
-  maySkip(bad: BadRecord, policy: DeserializePolicy): boolean {
-    const copy = this.#copies.get(bad)
-    if (copy !== undefined) return copy === 'written'
+  maySkip(partition: AssignedPartition, bad: BadRecord, policy: DeserializePolicy): boolean {
+    const copy = this.#stateOf(partition, bad)
+    if (copy !== null) return copy === 'written'
     this.#cluster.monitor.emit('deserializeError', bad)
     if (policy === 'skip') {
       this.#cluster.monitor.counters.consumer.skippedRecords++
@@ -56,18 +64,24 @@ export class BadRecords {
     // Also throw if the record comes from the dead-letter topic itself. Its copy would be read and copied again
     // endlessly.
     if (policy === 'throw' || policy.deadLetterTopic === bad.record.topic) throw bad.error
-    void this.#copy(bad, policy.deadLetterTopic)
+    void this.#copy(partition, bad, policy.deadLetterTopic)
     return false
   }
 
-  async #copy(bad: BadRecord, deadLetterTopic: string): Promise<void> {
-    this.#copies.set(bad, 'pending')
+  #stateOf(partition: AssignedPartition, { record }: BadRecord): Copy['state'] | null {
+    const copy = this.#copies.get(partition)
+    return copy?.generation === partition.generation && copy.offset === record.offset ? copy.state : null
+  }
+
+  async #copy(partition: AssignedPartition, bad: BadRecord, deadLetterTopic: string): Promise<void> {
+    const copy: Copy = { generation: partition.generation, offset: bad.record.offset, state: 'pending' }
+    this.#copies.set(partition, copy)
     const failure = await this.#writer.copy(
       bad.record,
       { reason: bad.error.message, stack: '' },
       deadLetterTopic,
     )
-    this.#copies.set(bad, failure ?? 'written')
+    copy.state = failure ?? 'written'
     if (failure === null) this.#warnOnce(bad)
     this.#onSettled()
   }

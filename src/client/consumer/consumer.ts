@@ -605,7 +605,7 @@ export class Consumer<K = RecordBytes | null, V = RecordBytes | null> {
         bytesMax !== Infinity && takenCount !== undefined
           ? chunk.read(this.#config, this.#codecs, takenCount)
           : chunk.read(this.#config, this.#codecs, Infinity, bytesMax)
-      this.#wakeUpFor(chunk)
+      this.#wakeUpFor(partition, chunk.awaited)
       if (chunk.isRead) {
         this.#bytesSinceYield += chunk.size
         partition.currentChunk() // Drops the finished chunk.
@@ -628,9 +628,9 @@ export class Consumer<K = RecordBytes | null, V = RecordBytes | null> {
   }
 
   #maySkip(partition: AssignedPartition, bad: BadRecord): boolean {
-    const error = this.#badRecords.takeFailure(bad)
+    const error = this.#badRecords.takeFailure(partition, bad)
     if (error === null)
-      return this.#badRecords.maySkip(bad, this.loopPolicy ?? this.#config.onDeserializeError)
+      return this.#badRecords.maySkip(partition, bad, this.loopPolicy ?? this.#config.onDeserializeError)
     if (!this.retriesCopies) throw error
     this.#cluster.ports.logger.warn(
       'Cannot store a dead letter; its partition waits, and the copy is repeated',
@@ -654,8 +654,15 @@ export class Consumer<K = RecordBytes | null, V = RecordBytes | null> {
     })
   }
 
-  #wakeUpFor({ awaited }: { readonly awaited: Promise<void> | null }): void {
-    void awaited?.then(() => this.#wakeUp())
+  #wakeUpFor(partition: AssignedPartition, awaited: Promise<void> | null): void {
+    void awaited?.then(() => {
+      // End the rest that the buffer gave the partition while its deserializer hung.
+      if (partition.notBeforeMs > 0 && partition.failureCount === 0) {
+        partition.notBeforeMs = 0
+        this.#fetcher.schedule()
+      }
+      this.#wakeUp()
+    })
   }
 
   #dropIfDeleted(topic: string, error: unknown): boolean {

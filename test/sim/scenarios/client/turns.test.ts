@@ -3,6 +3,9 @@
  * within the memory limit, and without fetching much twice. Each seed draws a backlog beside a live topic, and a way to consume them.
  */
 import { expect, it } from 'vitest'
+import { AssignedPartition } from '../../../../src/client/consumer/assigned-partition.ts'
+import { FetchedChunk } from '../../../../src/client/consumer/fetched-chunk.ts'
+import { ScriptedLog } from '../../../client/scripted-log.ts'
 import { range, startScene } from '../../../client/group/service-scene.ts'
 
 const KIB = 1024
@@ -218,4 +221,69 @@ it('resets a partition whose dropped records follow a gap, and are gone', async 
   consumer.resume()
   await world.clock.advance(10_000)
   expect([offsets[10], offsets.at(-1)]).toEqual([330, 438])
+})
+
+it('writes one dead letter for a bad record that is dropped during a pause', async () => {
+  await using scene = await startScene({ old: 1, live: 8, dead: 1 })
+  const { world } = scene
+  const values = (count) => range(count).map(() => 'x'.repeat(1000))
+  await scene.send(['bad', ...values(400)], 0, 'old')
+  const client = world.client('a')
+  const consumer = client.consumer({
+    topics: ['old', 'live'],
+    from: 'beginning',
+    prefetchBytesMax: 250_000,
+    onDeserializeError: { deadLetterTopic: 'dead' },
+    value: { deserialize: (bytes) => (bytes.length === 1000 ? '' : JSON.parse('bad')) },
+  })
+  let reports = 0
+  client.on('deserializeError', ({ record }) => reports++ === 0 && consumer.pause([record]))
+  let oldCount = 0
+  void (async () => {
+    for await (const { topic } of consumer)
+      if (topic === 'live') await scene.sleep(1)
+      else oldCount++
+  })()
+  await world.run(() => reports === 1)
+  for (const partition of range(8)) await scene.send(values(300), partition, 'live')
+  await world.clock.advance(5000)
+  consumer.resume()
+  await world.run(() => oldCount === 400)
+  const letters = []
+  await world.run(
+    (async () => {
+      for await (const letter of client.consumer({ topics: ['dead'], from: 'beginning', untilEnd: true }))
+        letters.push(letter.value)
+    })(),
+  )
+  expect(letters).toHaveLength(1)
+})
+
+it.each([4000, 7000, 20_000])('goes on as soon as a deserializer has hung for %i ms', async (outageMs) => {
+  await using scene = await startScene({ old: 24 })
+  const { world } = scene
+  const batch = range(16).map(() => 'x'.repeat(VALUE_BYTES))
+  for (const partition of range(24)) await scene.send(batch, partition, 'old')
+  const outage = scene.sleep(outageMs)
+  const value = { deserialize: () => outage.then(() => '') }
+  const options = { topics: ['old'], from: 'beginning', prefetchBytesMax: 32 * KIB, value }
+  const offsets = []
+  void (async () => {
+    for await (const { offset } of world.client('a').consumer(options)) offsets.push(offset)
+  })()
+  await world.clock.advance(outageMs + 3000)
+  expect(offsets).toHaveLength(24 * 16)
+})
+
+it.each([
+  [0, false],
+  [10_000, true],
+])('keeps an error behind the buffered records if %i bytes of them stay: %s', (bytes, isKept) => {
+  const log = new ScriptedLog().append(['a', 'b'])
+  const partition = new AssignedPartition({ topic: 't', partition: 0 }, 0)
+  const chunk = new FetchedChunk('t', 0, log.batches[0], 0, 2, null)
+  partition.chunks.push(chunk)
+  Object.assign(partition, { bufferedBytes: chunk.size, fetchOffset: 2, error: new Error('corrupt') })
+  partition.dropBeyond(bytes)
+  expect([partition.fetchOffset, partition.error !== null]).toEqual([isKept ? 2 : 0, isKept])
 })
