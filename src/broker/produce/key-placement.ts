@@ -57,7 +57,7 @@ export class KeyPlacement {
 
   findFailure({ index, partition }: MisplacedKey, config: TopicConfig): ConditionFailure | null {
     if (config.keyPlacement !== 'refuse') return null
-    const message = `Cannot append the batch: the key of record ${index} belongs in partition ${partition}, and ${PLACEMENT_REFUSED}. ${REMEDY}. If all producers agree on another placement, set key.placement=ignore`
+    const message = `Cannot append the batch: the key of record ${index} belongs in partition ${partition}, and ${PLACEMENT_REFUSED}. If partitions were just added, send it again. ${REMEDY}. If all producers agree on another placement, set key.placement=ignore`
     return { error: 'INVALID_RECORD', message }
   }
 

@@ -156,22 +156,46 @@ export async function redriveDeadLetters(
     }
   }
 
-  const checked = new Set<string>()
+  /** For each origin topic, whether it refuses a key outside its partition. */
+  const placesKeys = new Map<string, boolean>()
+
   const sender = new RedriveSender(cluster, requests.timeoutMs(options), token)
   try {
     return await consume(requests, groupId, options, async (letters, lock) => {
       const records: RedrivenRecord[] = []
       for (const letter of letters) records.push(await recordOf(letter))
       for (const name of new Set(topic === undefined ? records.map((record) => record.topic) : [])) {
-        if (!checked.has(name)) await checkSharedTopic(requests, groupId, name, options)
-        checked.add(name)
+        if (placesKeys.has(name)) continue
+        const configs = await readTopicConfigs(requests, name, options)
+        await checkSharedTopic(requests, groupId, name, configs, signal)
+        placesKeys.set(name, configs.get('key.placement') === 'refuse')
       }
+      // Partitions may have been added since the job failed, which moves names and such keys.
+      const moves = (record: RedrivenRecord): boolean =>
+        record.name !== null || (record.key !== null && placesKeys.get(record.topic) === true)
+      const placed = records.map((record) => (moves(record) ? { ...record, partition: undefined } : record))
       await lock.check()
-      await sender.send(records, signal)
+      await sender.send(placed, signal)
     })
   } finally {
     await sender.close()
   }
+}
+
+/** A redrive needs neither the right to read the topic's configs nor all brokers, so it ignores what cannot be found out. */
+function ignore(error: unknown): never[] {
+  if (error instanceof ClientError && error.code !== 'CLIENT_ABORTED') return []
+  throw error
+}
+
+async function readTopicConfigs(
+  requests: AdminRequests,
+  name: string,
+  { timeoutMs, signal }: AdminOptions,
+): Promise<Map<string, string | null>> {
+  const reading = describeConfigs(requests, [{ type: 'topic', name }], { timeoutMs, signal })
+  const [described] = await reading.catch(ignore)
+  return new Map(described?.configs.map((config) => [config.name, config.value]))
 }
 
 /** Refuses to redrive to a topic with other queues while a broker of 0.8.0 may lead it, because that ignores the copy's mark. */
@@ -179,18 +203,11 @@ async function checkSharedTopic(
   requests: AdminRequests,
   groupId: string,
   topic: string,
-  { timeoutMs, signal }: AdminOptions,
+  configs: ReadonlyMap<string, string | null>,
+  signal: AbortSignal | undefined,
 ): Promise<void> {
-  // A redrive needs neither the right to read the topic's configs nor all brokers, so ignore what cannot be found out.
-  const ignore = (error: unknown): never[] => {
-    if (error instanceof ClientError && error.code !== 'CLIENT_ABORTED') return []
-    throw error
-  }
-  const [described] = await describeConfigs(requests, [{ type: 'topic', name: topic }], {
-    timeoutMs,
-    signal,
-  }).catch(ignore)
-  const queues = described?.configs.find(({ name }) => name === 'retention.share.groups')?.value ?? ''
+  const queues = configs.get('retention.share.groups') ?? ''
+
   const other = queues
     .split(',')
     .map((name) => name.trim())

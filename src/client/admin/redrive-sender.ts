@@ -2,7 +2,7 @@
 import { isValidName } from '../../records/job-names.ts'
 import { isTooLarge } from '../client-error.ts'
 import type { Cluster } from '../cluster/cluster.ts'
-import { FencedError, isMisplaced } from '../producer/condition-errors.ts'
+import { FencedError, isMisplaced, KeyConflictError } from '../producer/condition-errors.ts'
 import { NAMING, type NamedWriteOptions } from '../producer/job-options.ts'
 import { Producer } from '../producer/producer.ts'
 import type { Delivery, ProducerRecord } from '../producer/producer-options.ts'
@@ -29,18 +29,24 @@ export class RedriveSender {
   }
 
   /** @throws {ClientError} The first failure, after every record is acknowledged or has failed. */
-  async send(records: readonly RedrivenRecord[], signal: AbortSignal | undefined): Promise<void> {
+  async send(
+    records: readonly RedrivenRecord[],
+    signal: AbortSignal | undefined,
+    isRepeated = false,
+  ): Promise<void> {
     const results = await Promise.allSettled(records.map((record) => this.#sendOne(record, signal)))
     // After partitions were added, a topic may refuse a key in its former partition, along with the rest of that batch.
     const moved: RedrivenRecord[] = []
     for (const [index, result] of results.entries()) {
       if (result.status === 'fulfilled') continue
-      if (records[index]!.partition === undefined || !isMisplaced(result.reason)) throw result.reason
+      if (isRepeated || !(isMisplaced(result.reason) || result.reason instanceof KeyConflictError))
+        throw result.reason
+
       moved.push({ ...records[index]!, partition: undefined })
     }
     if (moved.length === 0) return
     await this.#cluster.metadata.update('request failed')
-    await this.send(moved, signal)
+    await this.send(moved, signal, true)
   }
 
   async close(): Promise<void> {

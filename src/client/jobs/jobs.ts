@@ -27,7 +27,7 @@ import { isConsumedCondition } from '../consumed-conditions.ts'
 import { copyOptions } from '../copy-argument.ts'
 import { headerPairs } from '../producer/header-pairs.ts'
 import { NAMING, nameBytesOf, type NamedWriteOptions } from '../producer/job-options.ts'
-import { KeyConflictError } from '../producer/condition-errors.ts'
+import { isMisplaced, KeyConflictError } from '../producer/condition-errors.ts'
 import type { CapturedRecord } from '../producer/captured-record.ts'
 import type { Delivery } from '../producer/producer-options.ts'
 import { Producer } from '../producer/producer.ts'
@@ -500,7 +500,8 @@ export class Jobs<V = unknown, R = unknown> {
     }
     const send = (sendOptions: NamedWriteOptions, attempt = 0): Promise<Delivery> =>
       producer.send(record, sendOptions).catch(async (error: unknown) => {
-        if (!(error instanceof KeyConflictError) || attempt === REROUTES.countMax) throw error
+        const hasMoved = error instanceof KeyConflictError || (name !== null && isMisplaced(error))
+        if (!hasMoved || attempt === REROUTES.countMax) throw error
         // Partitions were added, so the name belongs to another one now.
         await pause(clock, attempt * REROUTES.pauseMs, attempted, signal)
         await this.#requests.refresh({ signal })

@@ -79,7 +79,7 @@ export class NamedAppends implements JobNamesPort {
     const adding: number[] = []
     const replacing: number[] = []
     for (const { index, name, isReplacement, redriveMark } of records) {
-      // A redriven job runs in only one queue of the topic. A new job that the others must run too replaces it, instead of joining it.
+      // A redriven job runs in only one queue of the topic. A new job that the others must run too takes its name, instead of joining it.
       const mayJoin = (job: NamedJob | null): boolean =>
         job !== null &&
         (job.isRedriven !== true || queues.length === 1 || redriveMark !== null || isReplacement)
@@ -115,13 +115,14 @@ export class NamedAppends implements JobNamesPort {
     for (const groupId of this.#queuesOf(partition))
       this.#shares.find(groupId, partition)?.names.appended(() =>
         records.flatMap((record): [string, NamedJob][] => {
-          const { name, index, dueMs, redriveMark } = record
+          const { name, index, dueMs, redriveMark, isReplacement } = record
           const marked = findMarkedQueue(redriveMark, partition.topic)
           const job = {
             offset: baseOffset + index,
             timestamp: timestampOf(record),
             dueMs,
             isRedriven: marked !== null,
+            isReplacement,
           }
           return (marked ?? groupId) === groupId ? [[name, job]] : []
         }),

@@ -9,13 +9,13 @@ const HEADER_NAME = Buffer.from(REDRIVE_MARK_HEADER)
 export class ForeignRedrives {
   readonly #groupId: string
   readonly #topic: string
-  readonly #holders: () => readonly string[]
+  readonly holders: () => readonly string[]
 
   /** @param holders - Returns the topic's `retention.share.groups`. */
   constructor(groupId: string, topic: string, holders: () => readonly string[]) {
     this.#groupId = groupId
     this.#topic = topic
-    this.#holders = holders
+    this.holders = holders
   }
 
   /**
@@ -26,7 +26,7 @@ export class ForeignRedrives {
     const isSuspected =
       codecId(attributesAt(stored, 0)) === 0
         ? Buffer.from(stored.buffer, stored.byteOffset, stored.length).includes(HEADER_NAME)
-        : this.#holders().some((groupId) => groupId !== this.#groupId)
+        : this.holders().some((groupId) => groupId !== this.#groupId)
     try {
       return isSuspected && indexed().hasRedrives
     } catch (error) {

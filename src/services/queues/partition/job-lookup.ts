@@ -63,7 +63,10 @@ export async function findJobs(source: LookupSource, queries: JobQueries): Promi
   let replaced: Map<string, number[]> | undefined
   const found = queries.map(({ name, offset, findsReplaced, holdMs }) => {
     if (!isValidName(name)) return NOT_FOUND
-    const entry = names.find(nameText(name))
+    const named = names.find(nameText(name))
+    // An add that keeps a job must not be sent to the priority of one that it cannot join.
+    const entry = findsReplaced && holdMs === 0 && named !== null && names.isPrivate(named) ? null : named
+
     const job = describe(entry)
     if (holdMs > 0 && (job.state === JOB_STATES.waiting || job.state === JOB_STATES.delayed))
       names.hold(entry!, holdMs)

@@ -62,6 +62,7 @@ export interface NamedJob {
   readonly dueMs: number
   /** Whether it has the mark of a redrive. */
   readonly isRedriven?: boolean
+  readonly isReplacement?: boolean
 }
 
 export interface NameEntry extends NamedJob {
@@ -78,6 +79,9 @@ export interface JobNamesPorts {
 
 export interface JobNamesOwner {
   readonly groupId: string
+  /** The queues in the topic's `retention.share.groups`. */
+  readonly queues: () => readonly string[]
+
   readonly partition: Partition
   readonly window: DeliveryWindow
   readonly budget: NameBudget
@@ -167,6 +171,11 @@ export class JobNames {
     const entry = this.find(name)
     const range = entry && findSpan(this.#owner.window.ranges.all, entry.offset)
     return range !== null && hasFailed(range) ? null : entry
+  }
+
+  /** Whether an add may not join this job: it is a redriven copy, which the topic's other queues pass over. */
+  isPrivate({ isRedriven }: NamedJob): boolean {
+    return isRedriven === true && this.#owner.queues().length > 1
   }
 
   /** Counts the unfinished jobs that have a name, including replaced ones. @returns Null if the names are not known yet. */
@@ -314,8 +323,12 @@ export class JobNames {
     return true
   }
 
-  #add(name: string, { offset, timestamp, dueMs, isRedriven = false }: NamedJob, firstOffset: number): void {
-    const older = this.findHolder(name)
+  #add(name: string, job: NamedJob, firstOffset: number): void {
+    const { offset, timestamp, dueMs, isRedriven = false } = job
+    const holder = this.findHolder(name)
+    // A copy that the new job could not join stays, and only gives up its name.
+    const older = holder?.isRedriven === true && job.isReplacement !== true ? null : holder
+
     if (older !== null)
       this.#replaced.set(older.offset, { name, dueMs: older.dueMs, replacementOffset: offset })
     if (!this.#newest.has(name)) this.#charge(ENTRY_BYTES + name.length)
@@ -397,7 +410,7 @@ export class JobNames {
         else
           this.#add(
             nameText(name),
-            { offset, timestamp, dueMs, isRedriven: marked !== null },
+            { offset, timestamp, dueMs, isRedriven: marked !== null, isReplacement: isReplacement(headers) },
             isReplacement(headers) ? 0 : offset,
           )
       }

@@ -210,6 +210,7 @@ export class SharePartition {
     const owner = { groupId, partition, window, config, commit: () => this.commit(), onChange }
     this.names = new JobNames(ports, {
       groupId: options.groupId,
+      queues: options.redrives.holders,
       partition,
       window,
       budget: options.budgets.names,

@@ -8,6 +8,8 @@ import { crc32c } from '../../../bytes/crc32c.ts'
 import { Rejection } from '../../../controller/operation.ts'
 import { GROUP_RESOURCE, type ClusterImage } from '../../../metadata/cluster-image.ts'
 import { splitList, type ConfigEntries } from '../../../metadata/config-table.ts'
+import { topicCollisionKey } from '../../../metadata/topic-name.ts'
+
 import { isVersionFinalized, QUEUE_OWNERSHIP_LEVEL } from '../../../metadata/features.ts'
 import type { RequestOf } from '../../../protocol/apis.ts'
 import type { QueueAction } from '../../../protocol/messages/alter-queue.ts'
@@ -113,7 +115,7 @@ export function planQueue(
   const isBare = !hasSettings && !completes && action !== 'configure'
   const { changes, record } = settingChanges(image, request, stored, group, { completes, isBare })
   const deadLetters = action === 'join' && {
-    [QUEUE_CONFIGS.deadLetterTopic]: deadLetterTopicFor(groupId, mainTopics),
+    [QUEUE_CONFIGS.deadLetterTopic]: deadLetterTopicFor(image, groupId, mainTopics),
   }
   const defaults = Object.entries(completes ? { ...newQueueConfigs(groupId), ...deadLetters } : {}).filter(
     ([name]) => !stored.has(name),
@@ -173,13 +175,15 @@ export function planQueue(
 }
 
 /** A worker cannot choose a dead-letter topic, so its queue gets a valid one whatever its name and topics are. */
-function deadLetterTopicFor(groupId: string, topics: readonly string[]): string {
+function deadLetterTopicFor(image: ClusterImage, groupId: string, topics: readonly string[]): string {
   const valid = groupId
     .replace(/[^\w.-]/g, '_')
     .replace(/^__+/, '_')
     .slice(0, NAME_LENGTH_MAX)
   const checksum = (crc32c(new TextEncoder().encode(groupId)) >>> 0).toString(16)
-  let name = ownDeadLetterTopic(valid === groupId ? valid : `${valid}-${checksum}`)
+  const plain = ownDeadLetterTopic(valid)
+  const collides = (image.collisionKeys.get(topicCollisionKey(plain)) ?? plain) !== plain
+  let name = ownDeadLetterTopic(valid === groupId && !collides ? valid : `${valid}-${checksum}`)
   while (topics.includes(name)) name = ownDeadLetterTopic(name)
   return name
 }
