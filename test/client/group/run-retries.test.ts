@@ -388,3 +388,22 @@ it("retries after its own backoff, and not after a RetryError's delay", async ()
   await scene.world.clock.advance(30_000)
   expect([attemptCount, (await scene.read('dead')).length]).toEqual([3, 1])
 })
+
+it('keeps a partition in a rebalance until a handler from before a seek has ended', async () => {
+  await using scene = await startScene({ t: 2 })
+  const { world } = scene
+  for (const partition of [0, 1]) await scene.send(['a'], partition)
+  const consumer = scene.member()
+  const [running, overlaps] = [new Set(), []]
+  const slow = async ({ partition }) => {
+    running.add(partition)
+    await scene.sleep(20_000)
+    running.delete(partition)
+  }
+  void consumer.run(slow, { concurrency: 2 })
+  await world.run(() => running.size === 2)
+  for (const partition of [0, 1]) consumer.seek({ topic: 't', partition }, 0)
+  void scene.member({}, world.client('b')).run(({ partition }) => overlaps.push(running.has(partition)))
+  await world.run(() => overlaps.length > 0)
+  expect(overlaps).toEqual([false])
+})

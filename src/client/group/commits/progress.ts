@@ -312,8 +312,8 @@ export class Progress {
   /** Ends the work without advancing the processed offset. */
   release({ owned, workId }: InFlightWork): void {
     if (this.#detached.size > 0) this.#detached.delete(workId)
-    if (owned.inFlightId !== workId) return
-    owned.inFlightId = 0
+    if (owned.inFlightId === workId) owned.inFlightId = 0
+
     if (this.#waiters.length > 0) this.#wakeWaiters()
   }
 
@@ -337,7 +337,6 @@ export class Progress {
     noteSeek(owned, offset)
     owned.failure = null
     this.#detach(owned)
-    this.#wakeWaiters()
   }
 
   /** Resolves when none of these partitions has work in flight. */
@@ -398,8 +397,11 @@ export class Progress {
     owned.inFlightId = 0
   }
 
-  readonly #isIdle = ({ inFlightId, isDraining }: TopicPartitionState): boolean =>
-    inFlightId === 0 && (!isDraining || this.#isEnded)
+  readonly #isIdle = (owned: TopicPartitionState): boolean =>
+    owned.inFlightId === 0 &&
+    (!owned.isDraining || this.#isEnded) &&
+    // Work from before a seek still runs. Nothing waits for that of a lost partition.
+    (this.get(owned) !== owned || ![...this.#detached.values()].some((work) => work.owned === owned))
 
   #wakeWaiters(): void {
     this.#waiters = this.#waiters.filter(({ partitions, resolve }) => {
