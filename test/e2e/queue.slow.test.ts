@@ -92,7 +92,13 @@ describe('dead letters', () => {
   async function drain(jobs, count) {
     const seen = []
     const worker = jobs.work(({ key, value, headers }) =>
-      seen.push([`${key}`, value, ...headers.map((one) => `${one.key}=${one.value}`)]),
+      seen.push([
+        `${key}`,
+        value,
+        ...headers
+          .filter((one) => one.key !== 'millrace-redriven-for')
+          .map((one) => `${one.key}=${one.value}`),
+      ]),
     )
     await worker.settle(count)
     await jobs.emptied()
@@ -152,7 +158,10 @@ describe('dead letters', () => {
 
   it('keeps a record and reports the cause until the dead-letter topic exists', async () => {
     const client = connect()
-    const jobs = await createQueue(client, ['kept'], { deadLetterTopic: 'created-late' })
+    const jobs = await createQueue(client, ['kept'])
+    await client.admin().createQueue(jobs.name)
+    await client.admin().configureQueue(jobs.name, { deadLetterTopic: 'created-late' })
+
     jobs.work(() => Promise.reject(new RejectError('no')))
     await until('the cause is reported', async () =>
       Boolean((await jobs.describe().catch(() => null))?.partitions[0]?.deadLetterError),

@@ -48,7 +48,8 @@ async function provision(user, rate) {
   await admin.setUser(user, { password: `${rate}` })
   await admin.createAcls([aclOf(user)])
   await admin.alterQuotas({ user }, { producerByteRate: rate })
-  await admin.configureQueue(user, { deadLetterTopic: `dlq.${rate}` })
+  const set = { 'errors.deadletterqueue.topic.name': `dlq.${rate}` }
+  await admin.alterConfigs([{ type: 'group', name: user, set }])
   await source.keys().put(user, `${rate}`)
   await source.schemas().register(user, { schema: '"string"' })
 }

@@ -19,7 +19,6 @@ const RECLAIM_AFTER_MS = 250
 const CUT_FACTOR_MAX = 3.25
 /** How long a deserializer may first keep borrowed memory from a waiting partition, in ms. It doubles, so that a slow one finishes. */
 const DESERIALIZER_MS = 3000
-const REST_MS_MAX = 60_000
 
 export class PrefetchBuffer {
   shareBytes = 0
@@ -116,7 +115,7 @@ export class PrefetchBuffer {
     if (nowMs < wait.sinceMs + wait.limitMs) return wait.sinceMs + wait.limitMs
     partition.dropBeyond(0)
     wait.limitMs *= 2
-    partition.notBeforeMs = nowMs + Math.min(2 * wait.limitMs, REST_MS_MAX)
+    partition.notBeforeMs = nowMs + 2 * wait.limitMs
     return Infinity
   }
 

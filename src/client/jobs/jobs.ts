@@ -31,6 +31,8 @@ import { isMisplaced, KeyConflictError } from '../producer/condition-errors.ts'
 import type { CapturedRecord } from '../producer/captured-record.ts'
 import type { Delivery } from '../producer/producer-options.ts'
 import { Producer } from '../producer/producer.ts'
+import { Reroutes } from './reroutes.ts'
+
 import type { Queue } from '../queue/queue.ts'
 import { checkConcurrency, type ConcurrencyControl, type QueueOptions } from '../queue/queue-options.ts'
 import { groupConfigsOf, SETTING_NAMES } from '../queue-settings.ts'
@@ -99,9 +101,6 @@ const NAMED_JOB_OPTIONS = { priority: true, ...CALL_OPTIONS } as const satisfies
   true
 >
 
-/** How often a named job is sent again after partitions were added, and the step by which the pause before that grows. */
-const REROUTES = { countMax: 10, pauseMs: 100 }
-
 /** How long `add` retries a lookup or a cancellation of a name, in ms. It outlasts the same outages as the send does by default. */
 const NAME_TIMEOUT_MS = 120_000
 
@@ -145,6 +144,7 @@ export class Jobs<V = unknown, R = unknown> {
    */
   readonly #producers: Readonly<Record<'named' | 'unnamed', Producer<Payload, V>>>
   /** Aborts the setup and the waits for results. */
+  readonly #reroutes = new Reroutes()
   readonly #closed = new AbortController()
   /** Stops the workers. */
   #stopping = new AbortController()
@@ -498,16 +498,16 @@ export class Jobs<V = unknown, R = unknown> {
           `${attempted} with a key at priority '${priority}': queue '${this.name}' has orderByKey, which holds only within one priority, so jobs of that key could overlap. Use priority '${DEFAULT_PRIORITY}', or pass nameScope: 'priority' to client.jobs if each key keeps to one priority`,
         )
     }
-    const send = (sendOptions: NamedWriteOptions, attempt = 0): Promise<Delivery> =>
-      producer.send(record, sendOptions).catch(async (error: unknown) => {
-        const hasMoved = error instanceof KeyConflictError || (name !== null && isMisplaced(error))
-        if (!hasMoved || attempt === REROUTES.countMax) throw error
-        // Partitions were added, so the name belongs to another one now.
-        await pause(clock, attempt * REROUTES.pauseMs, attempted, signal)
-        await this.#requests.refresh({ signal })
-        return send(sendOptions, attempt + 1)
-      })
     const naming = writeOptions[NAMING]
+    const send = (sendOptions: NamedWriteOptions): Promise<Delivery> =>
+      this.#reroutes.send({
+        replaces: naming?.isReplacement === true ? `${record.topic} ${name}` : null,
+        send: () => producer.send(record, sendOptions),
+        hasMoved: (error) => error instanceof KeyConflictError || (name !== null && isMisplaced(error)),
+        refresh: (pauseMs) =>
+          pause(clock, pauseMs, attempted, signal).then(() => this.#requests.refresh({ signal })),
+      })
+
     const { delivery, priority: chosen } =
       naming === undefined
         ? { delivery: await send(writeOptions), priority }

@@ -202,9 +202,9 @@ export function queueSuite(newClient) {
     expect([worker.settled, rival.settled]).toEqual([['long 1 accepted'], []])
   })
 
-  it('starts at the end unless `from` says otherwise', async () => {
+  it('starts where `from` says', async () => {
     const client = connect()
-    const jobs = await createQueue(client, ['old'], { from: null })
+    const jobs = await createQueue(client, ['old'], { from: 'end' })
     const late = jobs.work(() => undefined)
     const early = jobs.work(() => undefined, {}, { group: `${jobs.name}-all`, from: 'beginning' })
     await late.queue.ready()

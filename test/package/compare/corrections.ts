@@ -59,7 +59,7 @@ export const TYPE_CORRECTIONS: readonly Correction[] = [
     note: 'Import no internal types from `millrace/browser`',
   },
   {
-    covers: /^(call decodeRequest|read (ApiKey|ApiName|RequestFrame)):/,
+    covers: /^(call decodeRequest|implement encode(Request|Response)|read (ApiKey|ApiName|RequestFrame)):/,
     note: 'Add a default case where you switch over the APIs of `millrace/protocol`',
   },
 ]
@@ -68,5 +68,9 @@ export const COMMAND_CORRECTIONS: readonly Correction[] = [
   {
     covers: /cluster features \.json\.millrace\.version\.minLevel: 1 became 9$/,
     note: 'Brokers serve only at feature level 9 or 10',
+  },
+  {
+    covers: /queue delete jobs --yes \.code: 0 became 1$/,
+    note: '`queue delete` without `--with-data`, `group delete` and the console refuse while there are any',
   },
 ]

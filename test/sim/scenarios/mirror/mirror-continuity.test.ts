@@ -155,6 +155,8 @@ describe('a copy continues for its readers', () => {
     await followAwhile(world, only('jobs'))
     await world.run(world.admin(west).createTopics([{ name: 'table', partitions: 1 }]))
     await world.command('failover')
+    const noIds = { type: 'topic', name: 'jobs', set: { 'deduplication.window.ms': 0 } }
+    await world.run(world.admin(east).alterConfigs([noIds]))
     await world.run(world.admin(east).createPartitions([{ name: 'jobs', count: 3 }]))
     await world.pass(1000)
     const pages = ['jobs', 'table'].map((name) => new SimPage(east, `topic=${name}`).connect(east.host(1)))

@@ -139,7 +139,7 @@ describe('a queue with three priorities, outcomes and dead letters', () => {
 
   it('is named by its main topic in the advice on lost jobs', async () => {
     const { world } = await start({ queue: { priorities: PRIORITIES, deadLetterTopic: null } })
-    expect(findQueueNotes([await world.describe()])[0].advice).toContain('queue create q --topic q`')
+    expect(findQueueNotes([await world.describe()])[0].advice).toContain('queue create q --topic q --dead')
   })
 
   it('returns from a backup', async () => {
