@@ -168,7 +168,7 @@ export async function redriveDeadLetters(
         if (placesKeys.has(name)) continue
         const configs = await readTopicConfigs(requests, name, options)
         await checkSharedTopic(requests, groupId, name, configs, signal)
-        await cluster.metadata.update('request failed')
+        await requests.refresh(options).catch(ignore)
         placesKeys.set(name, configs.get('key.placement') === 'refuse')
       }
       // Partitions may have been added since the job failed, which moves names and such keys.

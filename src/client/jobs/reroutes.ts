@@ -25,18 +25,19 @@ interface Link {
 }
 
 export class Reroutes {
-  /** For each name, its latest replacement while that is being sent. */
-  readonly #latest = new Map<string, Link>()
+  /** For each name, its latest replacement, and how many are being sent. */
+  readonly #lines = new Map<string, { latest: Link; count: number }>()
 
   send(job: RoutedJob): Promise<Delivery> {
     const { replaces } = job
     const own: Link = { sending: null, next: null }
     if (replaces === null) return this.#send(job, own)
-    const earlier = this.#latest.get(replaces)
-    if (earlier !== undefined) earlier.next = own
-    this.#latest.set(replaces, own)
+    const line = this.#lines.get(replaces) ?? { latest: own, count: 0 }
+    if (line.count++ > 0) line.latest = line.latest.next = own
+    this.#lines.set(replaces, line)
+
     return (own.sending = this.#send(job, own).finally(() => {
-      if (own.next === null) this.#latest.delete(replaces)
+      if (--line.count === 0) this.#lines.delete(replaces)
     }))
   }
 

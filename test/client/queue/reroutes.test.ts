@@ -41,3 +41,22 @@ it('leaves the latest replacement of a name that can be sent', async () => {
         expect(log.at(-1) ?? -1, JSON.stringify(jobs)).toBe(jobs.findLastIndex((one) => one.at(-1) === 'ok'))
       }
 })
+
+it('sees a replacement that follows a failed one', async () => {
+  const reroutes = new Reroutes()
+  const moved = new ClientError('INVALID_RECORD', 'moved')
+  let refreshed
+  const refreshing = new Promise((resolve) => (refreshed = resolve))
+  const add = (...outcomes) =>
+    reroutes.send({
+      replaces: 'n',
+      send: async () => (outcomes[0] instanceof Error ? Promise.reject(outcomes.shift()) : outcomes[0]),
+      hasMoved: (error) => error === moved,
+      refresh: () => refreshing,
+    })
+  const oldest = add(moved, { offset: 1 })
+  await expect(add(new Error('aborted'))).rejects.toThrow('aborted')
+  await add({ offset: 0 })
+  refreshed()
+  expect(await oldest).toEqual({ offset: 0 })
+})
