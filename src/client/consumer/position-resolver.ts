@@ -17,10 +17,7 @@ import { lookUpStarts, type LookUp } from './start-lookup.ts'
 import { tryRefresh } from '../cluster/stale-metadata.ts'
 import type { TopicMatcher } from './topic-matcher.ts'
 
-type ResolverConfig = Pick<
-  ConsumerConfig<never, never>,
-  'from' | 'isReadCommitted' | 'untilEnd'
->
+type ResolverConfig = Pick<ConsumerConfig<never, never>, 'from' | 'isReadCommitted' | 'untilEnd'>
 
 /** The operations that the resolver needs from the consumer, which owns the assignment. */
 interface ResolverHost {
