@@ -6,8 +6,10 @@ import type {
   RegistryMode,
   SchemaSettings,
 } from '../../src/index.ts'
+import { findNameMistake } from '../../src/security/typing-mistakes.ts'
 import { addConnectOptions, withClient, type ConnectOptions, type OutputOptions } from '../connect.ts'
 import type { Context } from '../context.ts'
+import { CommandError } from '../errors.ts'
 import { EXIT } from '../exit-codes.ts'
 import { requireConfirmation, yesOption } from '../terminal/confirm.ts'
 import { addOutputOption, outputFormat, printFields, type Column } from '../terminal/output.ts'
@@ -72,6 +74,9 @@ function registerCommand(context: Context): Command {
     async (subject: string, file: string, options: OutputOptions & SchemaFileFlags) => {
       const definition = await readSchemaFile(context, file, options)
       await withClient(context, options, async (client) => {
+        const mistake = findNameMistake(subject)
+        if (mistake !== null && !(await client.schemas().listSubjects()).includes(subject))
+          throw new CommandError(EXIT.usage, `Cannot create the subject: ${mistake}`)
         await client.schemas().register(subject, definition)
         const version = await client.schemas().lookUp(subject, definition)
         await printFields(context.out, outputFormat(options.output, context.out), VERSION_COLUMNS, version)

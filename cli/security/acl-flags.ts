@@ -1,6 +1,7 @@
 /** The flags that all `millrace acl` commands share, and the ACLs or filters that they stand for. */
 import { InvalidArgumentError, Option, type Command } from 'commander'
 import type { AclBinding, AclFilter, AclOperation, AclResourceType } from '../../src/index.ts'
+import { findAclMistake } from '../../src/security/typing-mistakes.ts'
 import { CommandError } from '../errors.ts'
 import { EXIT } from '../exit-codes.ts'
 
@@ -62,20 +63,17 @@ export function bindingsOf(flags: AclFlags): Required<AclBinding>[] {
       'For example: millrace acl add --user alice --topic orders --operation read',
     )
   }
-  if (resources.some(isMistakenGlob))
-    throw new CommandError(
-      EXIT.usage,
-      "Cannot add ACLs: '*' is a wildcard only on its own",
-      "For a prefix, omit the '*' and pass --prefixed",
-    )
   const permission = flags.deny === true ? 'DENY' : 'ALLOW'
-  return users.flatMap((user) =>
+  const acls = users.flatMap((user): Required<AclBinding>[] =>
     resources.flatMap((resource) =>
       operations.flatMap((operation) =>
         hosts.map((host) => ({ principal: principalOf(user), permission, operation, ...resource, host })),
       ),
     ),
   )
+  const mistake = acls.map(findAclMistake).find((found) => found !== null)
+  if (mistake !== undefined) throw new CommandError(EXIT.usage, `Cannot add ACLs: ${mistake}`)
+  return acls
 }
 
 /** Converts the flags to ACL filters. @param plainNames - The pattern type to use for resource names if `--prefixed` is not given. */
@@ -126,10 +124,6 @@ function keyResource(resource: Resource): Resource {
 }
 
 /** Detects a name such as `orders*`. The broker would accept it as a literal name, and the ACL would match nothing. */
-function isMistakenGlob({ resourceName, patternType }: Resource): boolean {
-  return resourceName.endsWith('*') && (resourceName !== '*' || patternType === 'PREFIXED')
-}
-
 function principalOf(user: string): string {
   return user.startsWith('User:') ? user : `User:${user}`
 }

@@ -1,6 +1,7 @@
 /** `millrace user …`: manages the SCRAM credentials that the cluster stores. */
 import { Command, Option } from 'commander'
 import type { ScramMechanism, UserDescription } from '../../src/index.ts'
+import { findNameMistake } from '../../src/security/typing-mistakes.ts'
 import { parseCount } from '../arguments.ts'
 import { addConnectOptions, withClient, type ConnectOptions } from '../connect.ts'
 import type { Context } from '../context.ts'
@@ -43,6 +44,9 @@ export function userCommand(context: Context): Command {
     withClient(context, flags, async (client) => {
       const { mechanism, iterations } = flags
       await client.connect()
+      const mistake = findNameMistake(name)
+      if (mistake !== null && !(await client.admin().listUsers()).some((user) => user.name === name))
+        throw new CommandError(EXIT.usage, `Cannot create the user: ${mistake}`)
       await client
         .admin()
         .setUser(name, { password: await readNewPassword(context, name), mechanism, iterations })

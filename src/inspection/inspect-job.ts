@@ -33,6 +33,8 @@ export interface JobDetails {
   readonly worker: GroupMember | null
   /** When the worker acquired the job. Null if the job is not running, or the leader has changed since. */
   readonly acquiredMs: number | null
+  /** The stack trace of an unfinished job's last failure, while its leader has it. */
+  readonly stack?: string | undefined
   /** The job's last reported progress. Undefined if none was reported, or the user may not read the queue's outcomes. */
   readonly progress: unknown
   /** How the job ended, if the queue has stored its outcome. */

@@ -6,5 +6,6 @@ import { findUser } from './session.ts'
 export async function getOwnJob(id: string) {
   const user = await findUser()
   if (user === null || !/^[\da-f-]{36}$/.test(id)) notFound()
-  return (await reports.get(`${user}:${id}`)) ?? notFound()
+  // In an outage, the page fails after a few seconds instead of half a minute.
+  return (await reports.get(`${user}:${id}`, { timeoutMs: 5000 })) ?? notFound()
 }

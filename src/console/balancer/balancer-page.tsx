@@ -5,10 +5,11 @@ import { useQuery } from '@tanstack/react-query'
 import { Play, Square } from 'lucide-react'
 import type { ReactNode } from 'react'
 import type { BalanceOptions, BalancePlan, BalanceStatus } from '../../browser.ts'
+import { partitionKey } from '../groups/group-lag.ts'
 import { useParameter } from '../route.ts'
 import { onCluster } from '../session/permissions.ts'
 import { READ, useSession } from '../session/session.ts'
-import { Action, ActionForm, ConfirmForm } from '../ui/action.tsx'
+import { Action, ActionForm, ConfirmForm, type Run } from '../ui/action.tsx'
 import { counted, formatBytes, formatCount, visible } from '../ui/format.ts'
 import { parseBrokerIds, parseInteger } from '../ui/input.ts'
 import { ErrorAlert, Loaded, Loading, Page } from '../ui/states.tsx'
@@ -45,12 +46,12 @@ export function BalancerPage(): ReactNode {
       return { options, plan: await admin.planBalance(options) }
     },
   })
-  const cancel = async (): Promise<string> => {
-    await admin.cancelBalance()
+  const cancel: Run = async (options) => {
+    await admin.cancelBalance(options)
     return 'Cancelled the run'
   }
   const actions = isRunning ? (
-    <Action key="cancel" label="Cancel the run" icon={Square} needs={[onCluster('ALTER')]}>
+    <Action label="Cancel the run" icon={Square} needs={[onCluster('ALTER')]}>
       <ConfirmForm submit="Cancel the run" run={cancel}>
         Moves in progress are reverted, finished ones stay, and continuous balancing is turned off.
       </ConfirmForm>
@@ -59,7 +60,7 @@ export function BalancerPage(): ReactNode {
     plan.isSuccess &&
     plan.data.plan.totalCount > 0 &&
     exclude === excluded && (
-      <Action key="start" label="Run the plan" icon={Play} look="primary" needs={[onCluster('ALTER')]}>
+      <Action label="Run the plan" icon={Play} look="primary" needs={[onCluster('ALTER')]}>
         <StartForm {...plan.data} />
       </Action>
     )
@@ -69,7 +70,7 @@ export function BalancerPage(): ReactNode {
       <Loaded query={status}>
         {(found) => (
           <>
-            <Run {...found} />
+            <RunStats {...found} />
             <ReassignmentsPanel />
             {!isRunning && (
               <>
@@ -103,8 +104,26 @@ export function BalancerPage(): ReactNode {
   )
 }
 
-function Run(status: BalanceStatus): ReactNode {
-  const { state, reason, doneCount, totalCount, doneBytes, totalBytes } = status
+/** What the new replicas of the moves in progress have copied. The balancer counts only finished moves. */
+function useCopiedBytes({ moves }: BalanceStatus): number {
+  const { admin } = useSession()
+  const names = [...new Set(moves.map(({ topic }) => topic))]
+  const { data: replicas = [] } = useQuery({
+    queryKey: ['balance-copies', names],
+    queryFn: async () => admin.describeReplicas(await admin.describeTopics(names, READ), READ),
+    enabled: names.length > 0,
+  })
+  const byPartition = new Map(moves.map((move) => [partitionKey(move), move]))
+  return replicas.reduce((sum, replica) => {
+    const move = byPartition.get(partitionKey(replica))
+    const isNew = move !== undefined && !move.from.includes(replica.brokerId)
+    return sum + (isNew ? Math.min(replica.sizeBytes ?? 0, move.sizeBytes) : 0)
+  }, 0)
+}
+
+function RunStats(status: BalanceStatus): ReactNode {
+  const { state, reason, doneCount, totalCount, totalBytes } = status
+  const doneBytes = status.doneBytes + useCopiedBytes(status)
   return (
     <>
       <div className="stats">
@@ -126,7 +145,10 @@ function Run(status: BalanceStatus): ReactNode {
         </Stat>
       </div>
       {state === 'running' && (
-        <Progress aria-label="Balancer progress" value={(100 * doneCount) / Math.max(1, totalCount)} />
+        <Progress
+          aria-label="Balancer progress"
+          value={100 * (totalBytes > 0 ? doneBytes / totalBytes : doneCount / Math.max(1, totalCount))}
+        />
       )}
       {reason !== null && (
         <Alert color={state === 'failed' ? 'red' : 'yellow'} className="wrapping">
@@ -146,9 +168,9 @@ function StartForm({
 }): ReactNode {
   const { admin } = useSession()
   const [throttle, setThrottle] = useInputState('')
-  const run = async (): Promise<string> => {
+  const run: Run = async ({ signal }) => {
     const throttleBytesPerSecond = throttle === '' ? undefined : parseInteger('the throttle', throttle, 1024)
-    const started = await admin.startBalance({ ...options, throttleBytesPerSecond })
+    const started = await admin.startBalance({ ...options, throttleBytesPerSecond, signal })
     return `Balancing ${counted(started.totalCount, 'partition')}`
   }
   return (

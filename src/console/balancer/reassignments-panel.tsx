@@ -5,7 +5,7 @@ import type { ReactNode } from 'react'
 import type { Reassignment } from '../../browser.ts'
 import { onCluster } from '../session/permissions.ts'
 import { READ, useSession } from '../session/session.ts'
-import { Action, ConfirmForm } from '../ui/action.tsx'
+import { Action, ConfirmForm, type Run } from '../ui/action.tsx'
 import { DataTable, nameColumn, numberColumn, type Column } from '../ui/data-table.tsx'
 import { Panel } from '../ui/states.tsx'
 
@@ -42,8 +42,8 @@ export function ReassignmentsPanel({ topic }: { readonly topic?: string }): Reac
 
 function CancelMove({ topic, partition }: Reassignment): ReactNode {
   const { admin } = useSession()
-  const run = async (): Promise<string> => {
-    await admin.alterPartitionReassignments([{ topic, partition, replicas: null }])
+  const run: Run = async (options) => {
+    await admin.alterPartitionReassignments([{ topic, partition, replicas: null }], options)
     return `Cancelled the move of ${topic}-${partition}`
   }
   return (

@@ -7,7 +7,7 @@ import { formatBytes, sumOf } from '../ui/format.ts'
 import { Empty, Panel } from '../ui/states.tsx'
 import { Name, Status } from '../ui/text.tsx'
 import { replicaLag, type PartitionRow } from './partitions.ts'
-import { useDisks, type Disk } from './queries.ts'
+import { useController, useDisks, type Disk } from './queries.ts'
 
 const NEARLY_FULL_PERCENT = 90
 
@@ -18,6 +18,7 @@ interface Props {
 
 export function BrokersPanel({ cluster, partitions }: Props): ReactNode {
   const disks = useDisks()
+  const isLost = useController() === 'lost'
   const columns: Column<BrokerDescription>[] = [
     {
       title: 'Broker',
@@ -25,14 +26,19 @@ export function BrokersPanel({ cluster, partitions }: Props): ReactNode {
       cell: ({ id }) => (
         <>
           <Name text={`Broker ${id}`} to={['brokers', id]} />
-          {id === cluster.controllerId && <Badge>Controller</Badge>}
+          {id === cluster.controllerId && !isLost && <Badge>Controller</Badge>}
         </>
       ),
     },
     {
       title: 'Status',
-      width: '76px',
-      cell: ({ isFenced }) => <Status tone={isFenced ? 'bad' : 'good'}>{isFenced ? 'Down' : 'Up'}</Status>,
+      width: isLost ? '104px' : '76px',
+      cell: ({ id, isFenced }) =>
+        isLost && !isFenced && disks?.has(id) !== true ? (
+          <Status tone="neutral">Unknown</Status>
+        ) : (
+          <Status tone={isFenced ? 'bad' : 'good'}>{isFenced ? 'Down' : 'Up'}</Status>
+        ),
     },
     nameColumn('Address', ({ host, port, rack }) => `${host}:${port}${rack === null ? '' : ` (${rack})`}`),
     {

@@ -49,10 +49,15 @@ export function NotesAlert({ notes }: Pick<Health, 'notes'>): ReactNode {
 function Remark({ message, advice, partitions }: Health['notes'][number]): ReactNode {
   return (
     <>
-      {visible(message)}. <span className="dimmed">{visible(advice)}.</span>
+      {visible(message)}. <span className="dimmed">{withCode(visible(advice))}.</span>
       {partitions.length > 0 && <Partitions names={partitions} />}
     </>
   )
+}
+
+/** Advice has its commands in backticks. */
+function withCode(text: string): ReactNode {
+  return text.split('`').map((part, index) => (index % 2 === 0 ? part : <code key={index}>{part}</code>))
 }
 
 function Partitions({ names }: { readonly names: readonly string[] }): ReactNode {

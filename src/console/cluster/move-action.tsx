@@ -6,8 +6,9 @@ import type { ReactNode } from 'react'
 import { onCluster } from '../session/permissions.ts'
 import { useSession } from '../session/session.ts'
 import { useCluster } from '../session/use-cluster.ts'
-import { Action, ActionForm } from '../ui/action.tsx'
+import { Action, ActionForm, type Run } from '../ui/action.tsx'
 import { parseBrokerIds } from '../ui/input.ts'
+import { checkUnchanged } from '../ui/unchanged.ts'
 import type { PartitionRow } from './partitions.ts'
 
 interface Props {
@@ -32,9 +33,16 @@ function MoveForm({ row: { topic, partition, replicas: current } }: Props): Reac
   const live = useCluster().data?.brokers.filter(({ isFenced }) => !isFenced) ?? []
   const [text, setText] = useInputState(current.join(', '))
   const count = text.match(/\d+/g)?.length ?? 0
-  const run = async (): Promise<string> => {
+  const run: Run = async (options) => {
     const replicas = parseBrokerIds(text)
-    await admin.alterPartitionReassignments([{ topic, partition, replicas }])
+    const [now] = await admin.describeTopics([topic], options)
+    checkUnchanged(
+      'move the partition',
+      'its replicas have changed',
+      current,
+      now!.partitions[partition]?.replicas,
+    )
+    await admin.alterPartitionReassignments([{ topic, partition, replicas }], options)
     return `Moving ${topic}-${partition} to ${replicas.join(', ')}`
   }
   return (

@@ -8,7 +8,7 @@ import { Stat } from '../ui/text.tsx'
 import { TimeChart } from '../ui/time-chart.tsx'
 import { BrokersPanel } from './brokers-panel.tsx'
 import { hasProblem, partitionRows } from './partitions.ts'
-import { useDisks, useLogDirs, useTopics, useUsage } from './queries.ts'
+import { useController, useDisks, useLogDirs, useTopics, useUsage } from './queries.ts'
 import { useCluster } from '../session/use-cluster.ts'
 import { QuorumPanel } from './quorum-panel.tsx'
 import { ReplicaMap } from './replica-map.tsx'
@@ -25,8 +25,6 @@ const TONES = {
 } as const
 
 const STATUS_LABELS = { healthy: 'Healthy', degraded: 'Degraded', unavailable: 'Unavailable' } as const
-
-const COVERAGE_LABELS = { loading: 'Checks are running', failed: 'Some checks failed' } as const
 
 export function OverviewPage(): ReactNode {
   const cluster = useCluster()
@@ -59,42 +57,53 @@ interface Props {
 function Overview({ cluster, topics }: Props): ReactNode {
   const usage = useUsage('', topics).data
   const partitions = partitionRows(topics, usage)
-  const { findings, notes, coverage } = useFindings(cluster, topics)
+  const { findings, notes, isLoading, missingChecks } = useFindings(cluster, topics)
+  const controller = useController()
+  const isConnected = !useCluster().isError
+  const isCurrent = isConnected && controller !== 'lost'
   const disks = [...(useDisks()?.values() ?? [])]
-  const status = useCluster().isError
+  // Without word from the controller, a cluster that has lost its quorum has no findings either.
+  const quietStatus = isLoading ? 'Checking' : controller === 'active' ? 'Healthy' : 'Unknown'
+  const status = !isConnected
     ? 'Unknown'
-    : coverage === 'loading' && findings.length === 0
-      ? 'Checking'
+    : findings.length === 0
+      ? quietStatus
       : STATUS_LABELS[statusOf(findings)]
   const liveCount = cluster.brokers.filter(({ isFenced }) => !isFenced).length
   const problemCount = partitions.filter(hasProblem).length
+  const isSilent = partitions.some((row) => row.usage?.endOffset === null)
   const internalCount = topics.filter(({ isInternal }) => isInternal).length
   const summary =
     [
       ...(findings.length === 0 ? [] : [counted(findings.length, 'problem')]),
       ...(notes.length === 0 ? [] : [counted(notes.length, 'note')]),
-      ...(coverage === 'complete' ? [] : [COVERAGE_LABELS[coverage]]),
+      ...(isLoading ? ['Checks are running'] : []),
+      ...(isLoading || missingChecks.length === 0 ? [] : [`Cannot check ${missingChecks.join('; ')}`]),
     ].join(', ') || 'No problems found'
   return (
     <>
       <div className="stats">
-        <Stat label="Health" tone={TONES[status]} detail={status === 'Unknown' ? 'Not connected' : summary}>
+        <Stat label="Health" tone={TONES[status]} detail={isConnected ? summary : 'Not connected'}>
           {status}
         </Stat>
         <Stat
           label="Brokers up"
-          detail={
-            cluster.controllerId === null ? 'No controller' : `Controller: broker ${cluster.controllerId}`
-          }
+          detail={controller === 'lost' ? 'No controller' : `Controller: broker ${cluster.controllerId!}`}
         >
-          {liveCount} of {cluster.brokers.length}
+          {isCurrent ? `${liveCount} of ${cluster.brokers.length}` : 'Unknown'}
         </Stat>
         <Stat label="Topics" detail={`and ${internalCount} internal`}>
           {formatCount(topics.length - internalCount)}
         </Stat>
         <Stat
           label="Partitions"
-          detail={problemCount === 0 ? 'All in sync' : `${formatCount(problemCount)} under-replicated`}
+          detail={
+            problemCount > 0
+              ? `${formatCount(problemCount)} under-replicated`
+              : isCurrent && !isSilent
+                ? 'All in sync'
+                : 'State unknown'
+          }
         >
           {formatCount(partitions.length)}
         </Stat>
@@ -103,8 +112,8 @@ function Overview({ cluster, topics }: Props): ReactNode {
         </Stat>
         <RestorePoint />
       </div>
-      {status !== 'Unknown' && <FindingsAlert findings={findings} />}
-      {status !== 'Unknown' && <NotesAlert notes={notes} />}
+      {isConnected && <FindingsAlert findings={findings} />}
+      {isConnected && <NotesAlert notes={notes} />}
       <div className="columns">
         <TimeChart title="Records written per second" samples={usage?.recordRates ?? []} />
         <TimeChart title="Bytes written per second" samples={usage?.byteRates ?? []} isBytes />

@@ -6,7 +6,7 @@ import { DENIED_POLL_MS, READ, useSession } from '../session/session.ts'
 import { sumOf } from '../ui/format.ts'
 import { nextUsage, type Usage } from './usage.ts'
 import { useCluster } from '../session/use-cluster.ts'
-import { useMemo } from 'react'
+import { useMemo, useRef } from 'react'
 import { describeDisks, type DiskFacts } from '../../health/disk-findings.ts'
 
 export interface Disk {
@@ -26,7 +26,24 @@ export function useTopics(): UseQueryResult<TopicDescription[]> {
 
 export function useQuorum(): UseQueryResult<QuorumDescription> {
   const { admin } = useSession()
-  return useQuery({ queryKey: ['quorum'], queryFn: () => admin.describeQuorum(READ) })
+  return useQuery({
+    queryKey: ['quorum'],
+    queryFn: () => admin.describeQuorum(READ),
+    staleTime: 1000,
+    retryOnMount: false,
+  })
+}
+
+/** Only a controller notices that a broker is down. Without one, the others keep reporting what they last knew. */
+export function useController(): 'active' | 'lost' | 'unknown' {
+  const cluster = useCluster().data
+  const { isSuccess, error } = useQuorum()
+  // A query without data clears its error during each new attempt.
+  const lastError = useRef(error)
+  if (error !== null || isSuccess) lastError.current = error
+  if (cluster?.controllerId === null || (lastError.current !== null && !isDenied(lastError.current)))
+    return 'lost'
+  return isSuccess ? 'active' : 'unknown'
 }
 
 /** The disk usage of each broker, by broker ID. */

@@ -11,7 +11,7 @@ import { isDenied } from '../errors.ts'
 import { describeEach } from '../session/describe-each.ts'
 import { READ, useSession } from '../session/session.ts'
 import { isUnderReplicated } from './partitions.ts'
-import { useLogDirsQuery, useQuorum } from './queries.ts'
+import { useController, useLogDirsQuery, useQuorum } from './queries.ts'
 import { SAFE_REPLICA_COUNT } from '../../base/safe-replication.ts'
 import { readClusterMinimum } from '../../health/upgraded-replication.ts'
 
@@ -23,8 +23,10 @@ const TRANSACTION_POLL_MS = 60_000
 const CONFIG_POLL_MS = 60_000
 
 interface Findings extends Pick<Health, 'findings' | 'notes'> {
-  /** Whether all checks have run. Unless it is `complete`, an empty list of findings does not mean that the cluster is healthy. */
-  readonly coverage: 'loading' | 'failed' | 'complete'
+  /** While a check has not run, an empty list of findings does not mean that the cluster is healthy. */
+  readonly isLoading: boolean
+  /** The names of the checks that have failed, or that the user may not run. */
+  readonly missingChecks: readonly string[]
 }
 
 export function useFindings(cluster: ClusterDescription, topics: readonly TopicDescription[]): Findings {
@@ -93,11 +95,11 @@ export function useFindings(cluster: ClusterDescription, topics: readonly TopicD
     refetchInterval: MIRROR_POLL_MS,
     queryFn: async () => ({ statuses: (await readMirrorStatuses(client, READ)) ?? [], nowMs: Date.now() }),
   })
-  const hasNoController = cluster.controllerId === null || (quorum.isError && !isDenied(quorum.error))
+  const controller = useController()
   const facts = {
     cluster,
     topics,
-    quorum: hasNoController ? null : quorum.data,
+    quorum: controller === 'lost' ? null : quorum.data,
     minInsyncReplicas: new Map([...(allMinimums.data ?? []), ...(replication.data?.minimums ?? [])]),
     clusterMinimum: clusterMinimum.data,
     reassignments: replication.data?.reassignments ?? [],
@@ -110,16 +112,16 @@ export function useFindings(cluster: ClusterDescription, topics: readonly TopicD
     stuckTransactions: stuckTransactions.data,
   }
   const { findings, notes } = assessHealth(facts)
-  const checks = [
-    quorum,
+  const named = {
     replication,
-    logDirs,
-    allMinimums,
+    disks: logDirs,
+    'minimum replicas': allMinimums,
     queues,
-    queueTopicConfigs,
-    stuckTransactions,
+    'settings of queues': queueTopicConfigs,
+    transactions: stuckTransactions,
     mirrors,
-  ]
+  }
+  const checks = Object.values(named)
   // Remember failures across retries, because a query without data clears its error during each new attempt.
   const failures = useRef<boolean[]>([])
   failures.current = checks.map(
@@ -127,14 +129,18 @@ export function useFindings(cluster: ClusterDescription, topics: readonly TopicD
       isEnabled &&
       (error === null ? data === undefined && failures.current[index] === true : !isDenied(error)),
   )
-  const isLoading = checks.some(({ isEnabled, isFetched }) => isEnabled && !isFetched)
+  const isLoading = [quorum, ...checks].some(({ isEnabled, isFetched }) => isEnabled && !isFetched)
   return {
     findings: findings.filter(
       ({ name }) =>
         replication.data !== undefined || (name !== 'under-replicated' && name !== 'below-min-isr'),
     ),
     notes,
-    coverage: isLoading ? 'loading' : failures.current.includes(true) ? 'failed' : 'complete',
+    isLoading,
+    missingChecks: [
+      ...(controller === 'unknown' ? ['the quorum, which needs DESCRIBE on the cluster'] : []),
+      ...Object.keys(named).filter((_, index) => failures.current[index]),
+    ],
   }
 }
 

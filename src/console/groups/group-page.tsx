@@ -6,14 +6,14 @@ import { minOf } from '../../base/arrays.ts'
 import type { GroupDescription } from '../../browser.ts'
 import { READ, useSession } from '../session/session.ts'
 import { navigate } from '../route.ts'
-import { Action, ConfirmForm } from '../ui/action.tsx'
+import { Action, ConfirmForm, type Run } from '../ui/action.tsx'
 import { DataTable, nameColumn, numberColumn, type Column } from '../ui/data-table.tsx'
 import { formatAge, formatCount, sumOf, visible } from '../ui/format.ts'
 import { withSample, type Sample } from '../ui/history.ts'
-import { Empty, Loaded, Page, Panel } from '../ui/states.tsx'
+import { currentOf, Empty, Loaded, Page, Panel } from '../ui/states.tsx'
 import { Name, Stat, StateBadge } from '../ui/text.tsx'
 import { TimeChart } from '../ui/time-chart.tsx'
-import { partitionKey, readGroupPartitions, type GroupPartition } from './group-lag.ts'
+import { partitionKey, positionOf, readGroupPartitions, type GroupPartition } from './group-lag.ts'
 import { MembersTable } from './members-table.tsx'
 import { ResetForm } from './reset-form.tsx'
 import { onGroup, onTopic } from '../session/permissions.ts'
@@ -34,24 +34,27 @@ export function GroupPage({ groupId }: { readonly groupId: string }): ReactNode 
     queryKey,
     queryFn: async (): Promise<GroupView> => {
       const groups = await admin.describeGroups([groupId], READ)
-      const [partitions = []] = await readGroupPartitions(admin, groups)
+      const previous = queries.getQueryData<GroupView>(queryKey)
+      // Keep the topics of members that have stopped before their first commit.
+      const topics = groups[0]!.members.length > 0 ? [] : previous?.partitions.map(({ topic }) => topic)
+      const [partitions = []] = await readGroupPartitions(admin, groups, topics)
       const lag = sumOf(partitions.map((one) => one.lag))
       return {
         group: groups[0]!,
         partitions,
-        lags: withSample(queries.getQueryData<GroupView>(queryKey)?.lags, Date.now(), lag),
+        lags: withSample(previous?.lags, Date.now(), lag),
       }
     },
   })
-  const remove = async (): Promise<string> => {
-    const [queue] = query.data?.group.kind === 'share' ? await admin.describeQueues([groupId]) : []
+  const remove: Run = async (options) => {
+    const [queue] = query.data?.group.kind === 'share' ? await admin.describeQueues([groupId], options) : []
     if (queue?.partitions.some(({ startOffset, depth }) => startOffset !== null && depth !== 0) === true)
       throw new Error('Cannot delete the queue: it has unfinished jobs. Let them finish, or cancel them')
-    await admin.deleteGroups([groupId])
+    await admin.deleteGroups([groupId], options)
     navigate('groups')
     return `Deleted group ${groupId}`
   }
-  const { data } = query
+  const data = currentOf(query)
   const topics = [...new Set(data?.partitions.map(({ topic }) => topic))]
   const actions = data && (
     <>
@@ -71,7 +74,7 @@ export function GroupPage({ groupId }: { readonly groupId: string }): ReactNode 
         look="primary"
         isWide
       >
-        <ResetForm group={data.group} partitions={data.partitions} />
+        <ResetForm groupId={groupId} partitions={data.partitions} />
       </Action>
     </>
   )
@@ -99,22 +102,16 @@ function Details({ group, partitions, lags }: GroupView): ReactNode {
     const timestamp = waiting.data?.nextRecords.get(partitionKey(one))?.timestamp ?? -1
     return one.lag === 0 || timestamp < 0 ? null : timestamp
   }
-  /**
-   * The number of offsets by which to shift the group to skip its next record. It can exceed 1, because transaction markers and
-   * compacted offsets may precede that record.
-   */
-  const skipOf = (one: GroupPartition): number => {
+  const nextOf = (one: GroupPartition): number | null => {
     const next = waiting.data?.nextRecords.get(partitionKey(one))
-    return next?.committed === one.committed ? next.offset + 1 - next.committed : 1
+    return next?.position === positionOf(one) ? next.offset : null
   }
   const timestamps = partitions.flatMap((one) => oldestOf(one) ?? [])
   const columns: Column<GroupPartition>[] = [
     nameColumn('Topic', ({ topic }) => topic, 'topics'),
     numberColumn('Partition', ({ partition }) => partition, String),
-    {
-      ...numberColumn('Committed', ({ committed }) => committed),
-      cell: (one) => <OffsetLink {...one} offset={one.committed} />,
-    },
+    numberColumn('Committed', ({ committed }) => committed),
+    { ...numberColumn('Next record', nextOf), cell: (one) => <OffsetLink {...one} offset={nextOf(one)} /> },
     numberColumn('End offset', ({ endOffset }) => endOffset),
     numberColumn('Lag', ({ lag }) => lag),
     numberColumn('Lag in time', oldestOf, formatAge),
@@ -130,7 +127,7 @@ function Details({ group, partitions, lags }: GroupView): ReactNode {
           isWide
           needs={[onGroup('READ', group.groupId), onTopic('READ', one.topic)]}
         >
-          <ResetForm group={group} partitions={partitions} only={{ ...one, shift: skipOf(one) }} />
+          <ResetForm groupId={group.groupId} partitions={partitions} only={one} />
         </Action>
       ),
     },
@@ -152,7 +149,10 @@ function Details({ group, partitions, lags }: GroupView): ReactNode {
           Lag in time and open transactions are not up to date. {visible(waiting.error.message)}
         </div>
       )}
-      <OpenTransactions transactions={waiting.data?.transactions ?? []} />
+      <OpenTransactions
+        transactions={waiting.data?.transactions ?? []}
+        hasMembers={group.members.length > 0}
+      />
       <Panel title="Offsets">
         <DataTable
           label="Offsets"

@@ -9,6 +9,9 @@ import { Status } from '../ui/text.tsx'
 import { partitionKey } from './group-lag.ts'
 import type { OpenTransaction } from './use-waiting.ts'
 
+/** A group that waits for a younger transaction is not stuck, in ms. */
+const HEALTHY_AGE_MS = 10_000
+
 const COLUMNS: readonly Column<OpenTransaction>[] = [
   nameColumn(
     'Transactional ID',
@@ -32,17 +35,25 @@ const COLUMNS: readonly Column<OpenTransaction>[] = [
   {
     title: '',
     width: '48px',
-    cell: ({ transactionalId }) =>
-      transactionalId !== null && <AbortAction transactionalId={transactionalId} />,
+    cell: ({ transactionalId, startTimestamp }) =>
+      transactionalId !== null && (
+        <AbortAction transactionalId={transactionalId} startTimestamp={startTimestamp} />
+      ),
   },
 ]
 
 export function OpenTransactions({
   transactions,
+  hasMembers,
 }: {
+  readonly hasMembers: boolean
   readonly transactions: readonly OpenTransaction[]
 }): ReactNode {
   if (transactions.length === 0) return null
+  const rows = transactions.map((one) => ({
+    ...one,
+    isBlocking: one.isBlocking && hasMembers && Date.now() - (one.startTimestamp ?? 0) > HEALTHY_AGE_MS,
+  }))
   return (
     <Panel
       title="Open transactions"
@@ -50,7 +61,7 @@ export function OpenTransactions({
     >
       <DataTable
         label="Open transactions"
-        rows={transactions}
+        rows={rows}
         columns={COLUMNS}
         keyOf={(one) => `${partitionKey(one)} ${one.producerId}`}
         maxHeight="280px"

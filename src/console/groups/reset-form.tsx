@@ -3,19 +3,21 @@ import { Alert, Group, NativeSelect, TextInput } from '@mantine/core'
 import { useInputState } from '@mantine/hooks'
 import { useQuery } from '@tanstack/react-query'
 import type { ReactNode } from 'react'
-import type { GroupDescription, TopicPartition } from '../../browser.ts'
-import { useSession } from '../session/session.ts'
-import { ActionForm } from '../ui/action.tsx'
+import type { TopicPartition } from '../../browser.ts'
+import { READ, useSession } from '../session/session.ts'
+import { ActionForm, type Run } from '../ui/action.tsx'
 import { DataTable, nameColumn, numberColumn, type Column } from '../ui/data-table.tsx'
 import { counted, formatCount } from '../ui/format.ts'
 import { timeFieldOf } from '../ui/input.ts'
 import { Empty, Loaded, Panel } from '../ui/states.tsx'
-import { partitionKey, type GroupPartition } from './group-lag.ts'
+import { checkUnchanged } from '../ui/unchanged.ts'
+import { partitionKey, readGroupPartitions, type GroupPartition } from './group-lag.ts'
 import { planReset, type PlannedReset, type ResetKind } from './reset-plan.ts'
 
 const KINDS: readonly { readonly value: ResetKind; readonly label: string; readonly field?: string }[] = [
   { value: 'earliest', label: 'The earliest record' },
   { value: 'latest', label: 'The end' },
+  { value: 'skip', label: 'Past the next record' },
   { value: 'time', label: 'A time', field: 'Time' },
   { value: 'offset', label: 'An offset', field: 'Offset' },
   { value: 'shift', label: 'A relative position', field: 'Shift by' },
@@ -35,39 +37,68 @@ const COLUMNS: readonly Column<PlannedReset>[] = [
 ]
 
 interface Props {
-  readonly group: GroupDescription
+  readonly groupId: string
   readonly partitions: readonly GroupPartition[]
-  /** If set, the form opens prefilled to shift this one partition. */
-  readonly only?: TopicPartition & { readonly shift: number }
+  /** If set, the form opens prefilled to skip a record of this one partition. */
+  readonly only?: TopicPartition
 }
 
-export function ResetForm({ group: { groupId, members }, partitions, only }: Props): ReactNode {
-  const { admin } = useSession()
+export function ResetForm({ groupId, partitions, only }: Props): ReactNode {
+  const { admin, client } = useSession()
+  const group = useQuery({
+    queryKey: ['reset-group', groupId],
+    queryFn: async () => (await admin.describeGroups([groupId], READ))[0]!,
+    gcTime: 0,
+  })
+  const members = group.data?.members ?? []
+  // A group without offsets or members does not tell its topics.
+  const { data: allTopics = [] } = useQuery({
+    queryKey: ['reset-topics'],
+    queryFn: async () => (await admin.listTopics(READ)).map(({ name }) => name),
+    enabled: partitions.length === 0,
+    refetchInterval: false,
+  })
   const [topic, setTopic] = useInputState(only?.topic ?? '')
   const [partition, setPartition] = useInputState(String(only?.partition ?? ''))
-  const [kind, setKind] = useInputState<ResetKind>(only === undefined ? 'earliest' : 'shift')
-  const [argument, setArgument] = useInputState(only === undefined ? '' : String(only.shift))
+  const [kind, setKind] = useInputState<ResetKind>(only === undefined ? 'earliest' : 'skip')
+  const [argument, setArgument] = useInputState('')
   const ofTopic = partitions.filter((one) => topic === '' || one.topic === topic)
   const plan = useQuery({
     // Include the member count in the query key, so that the reset is planned again when members leave. They commit offsets until
     // they do, which makes an earlier plan stale.
     queryKey: ['reset', groupId, topic, partition, kind, argument, members.length],
-    queryFn: () =>
-      planReset(
+    enabled: group.isFetched,
+    queryFn: async () => {
+      const topics = topic === '' ? partitions.map((one) => one.topic) : [topic]
+      const [current = []] = await readGroupPartitions(
         admin,
-        ofTopic.filter((one) => partition === '' || String(one.partition) === partition),
-        kind,
-        argument,
-      ),
+        await admin.describeGroups([groupId], READ),
+        topics,
+      )
+      const chosen = current.filter(
+        (one) => topics.includes(one.topic) && (partition === '' || String(one.partition) === partition),
+      )
+      return planReset(client, chosen, kind, argument)
+    },
+    meta: { isPreview: true },
     refetchInterval: false,
     refetchOnWindowFocus: false,
     gcTime: 0,
   })
   const planned = plan.data ?? []
-  const run = async (): Promise<string> => {
+  const run: Run = async (options) => {
+    const [current] = await admin.listGroupOffsets([groupId], options)
+    const offsets = new Map(current!.offsets.map((one) => [partitionKey(one), one.offset]))
+    checkUnchanged(
+      'reset the offsets',
+      'the group has moved',
+      planned.map(({ committed }) => committed),
+      planned.map((one) => offsets.get(partitionKey(one)) ?? null),
+    )
     await admin.alterGroupOffsets(
       groupId,
       planned.map(({ topic, partition, offset }) => ({ topic, partition, offset })),
+      options,
     )
     return `Reset ${counted(planned.length, 'offset')}`
   }
@@ -91,7 +122,10 @@ export function ResetForm({ group: { groupId, members }, partitions, only }: Pro
       <Group grow>
         <NativeSelect
           label="Topic"
-          data={[{ value: '', label: 'All topics' }, ...new Set(partitions.map((one) => one.topic))]}
+          data={[
+            { value: '', label: 'All topics' },
+            ...new Set([...partitions.map((one) => one.topic), ...allTopics]),
+          ]}
           value={topic}
           onChange={(event) => {
             setTopic(event)
@@ -132,6 +166,7 @@ export function ResetForm({ group: { groupId, members }, partitions, only }: Pro
               label="Preview"
               rows={rows}
               columns={COLUMNS}
+              firstOnPhone={['Partition', 'New offset', 'Change']}
               keyOf={partitionKey}
               maxHeight="300px"
               empty={<Empty title="No offsets to reset" />}

@@ -4,13 +4,13 @@ import type { Admin, Client, ProducerDescription } from '../../browser.ts'
 import { peek } from '../records/peek.ts'
 import { onTopic } from '../session/permissions.ts'
 import { READ, useSession } from '../session/session.ts'
-import { partitionKey, type GroupPartition } from './group-lag.ts'
+import { partitionKey, positionOf, type GroupPartition } from './group-lag.ts'
+import { findNextRecords, type NextRecord } from './next-records.ts'
 
-export interface NextRecord {
-  /** The group's offset when the record was looked up. */
-  readonly committed: number
-  readonly offset: number
-  readonly timestamp: number
+interface KnownRecord extends NextRecord {
+  /** The group's position when the record was looked up. */
+  readonly position: number
+  readonly isCommitted: boolean
 }
 
 export interface OpenTransaction extends ProducerDescription {
@@ -24,7 +24,7 @@ export interface OpenTransaction extends ProducerDescription {
 
 export interface Waiting {
   /** By `partitionKey`. */
-  readonly nextRecords: ReadonlyMap<string, NextRecord>
+  readonly nextRecords: ReadonlyMap<string, KnownRecord>
   readonly transactions: readonly OpenTransaction[]
 }
 
@@ -78,29 +78,16 @@ async function readNextRecords(
   partitions: readonly GroupPartition[],
   previous: Waiting | undefined,
   signal: AbortSignal,
-): Promise<Map<string, NextRecord>> {
-  const found = new Map<string, NextRecord>()
+): Promise<Map<string, KnownRecord>> {
+  const found = new Map<string, KnownRecord>()
   const moved = new Map<string, GroupPartition>()
   for (const one of partitions) {
     const known = previous?.nextRecords.get(partitionKey(one))
-    if (known?.committed === one.committed && known.offset >= one.startOffset!)
-      found.set(partitionKey(one), known)
+    if (known?.position === positionOf(one) && known.isCommitted) found.set(partitionKey(one), known)
     else moved.set(partitionKey(one), one)
   }
-  const positions = [...moved.values()].map(({ topic, partition, committed }) => ({
-    topic,
-    partition,
-    from: committed!,
-  }))
-  await peek(client, positions, { isolation: 'read_uncommitted', signal }, (batch) => {
-    const { offset, timestamp } = batch.records[0]!
-    found.set(partitionKey(batch), {
-      committed: moved.get(partitionKey(batch))!.committed!,
-      offset,
-      timestamp,
-    })
-    return null
-  })
+  for (const [key, record] of await findNextRecords(client, [...moved.values()], signal))
+    found.set(key, { ...record, position: positionOf(moved.get(key)!) })
   return found
 }
 
@@ -134,11 +121,11 @@ async function readTransactions(
   const affected = partitions.filter((one) =>
     open.some((producer) => partitionKey(producer) === partitionKey(one)),
   )
-  const blocked = new Map(affected.map((one) => [partitionKey(one), one.committed!]))
-  const positions = affected.map(({ topic, partition, committed }) => ({
-    topic,
-    partition,
-    from: committed!,
+  const blocked = new Map(affected.map((one) => [partitionKey(one), positionOf(one)]))
+  const positions = affected.map((one) => ({
+    topic: one.topic,
+    partition: one.partition,
+    from: positionOf(one),
   }))
   await peek(client, positions, { isolation: 'read_committed', signal }, (batch) => {
     blocked.delete(partitionKey(batch))

@@ -8,11 +8,12 @@ import type { KeyEntry } from '../../browser.ts'
 import { encodePayload, ENCODINGS, toEditable, type Encoding } from '../records/payload.ts'
 import { Preview } from '../records/record-details.tsx'
 import { useParameter } from '../route.ts'
-import { onTopic } from '../session/permissions.ts'
+import { KEY_RESOURCE_PREFIX } from '../../protocol/key-limits.ts'
+import { onTopic, type Need } from '../session/permissions.ts'
 import { READ, useSession } from '../session/session.ts'
-import { Action, ActionForm, ConfirmForm } from '../ui/action.tsx'
+import { Action, ActionForm, ConfirmForm, type Run } from '../ui/action.tsx'
 import { DataTable, nameColumn, numberColumn, type Column } from '../ui/data-table.tsx'
-import { formatBytes } from '../ui/format.ts'
+import { formatBytes, formatDuration } from '../ui/format.ts'
 import { Empty, Loaded, Page } from '../ui/states.tsx'
 
 type Entry = KeyEntry<Uint8Array>
@@ -20,7 +21,8 @@ type Entry = KeyEntry<Uint8Array>
 /** The refresh interval. It is long, because each refresh reads every value under the prefix. */
 const REFRESH_MS = 10_000
 const TYPING_PAUSE_MS = 250
-const NEEDS = [onTopic('WRITE')]
+
+const needsOf = (key: string): Need[] => [onTopic('WRITE', KEY_RESOURCE_PREFIX + key)]
 
 const COLUMNS: readonly Column<Entry>[] = [
   { ...nameColumn<Entry>('Key', ({ key }) => key), width: 'minmax(200px, 3fr)' },
@@ -35,6 +37,11 @@ const COLUMNS: readonly Column<Entry>[] = [
     ),
     width: '140px',
   },
+  numberColumn(
+    'TTL',
+    ({ ttlMs }) => ttlMs ?? null,
+    (ms) => (ms === null ? '–' : formatDuration(ms)),
+  ),
   { title: '', width: '88px', cell: (entry) => <RowActions entry={entry} /> },
 ]
 
@@ -59,7 +66,7 @@ export function KeysPage(): ReactNode {
         value={typed}
         onChange={(event) => setPrefix(event.target.value)}
       />
-      <Action needs={NEEDS} label="Create key" icon={Plus} look="primary" isWide>
+      <Action needs={needsOf(prefix)} label="Create key" icon={Plus} look="primary" isWide>
         <KeyForm entry={null} />
       </Action>
     </>
@@ -67,7 +74,7 @@ export function KeysPage(): ReactNode {
   return (
     <Page title="Keys" actions={actions}>
       <div className="panel">
-        <Loaded query={query}>
+        <Loaded query={query} remedy="If you may read only some keys, type their prefix">
           {({ entries }) => (
             <DataTable
               label="Keys"
@@ -92,11 +99,11 @@ function RowActions({ entry }: { readonly entry: Entry }): ReactNode {
     <Group gap={4} wrap="nowrap" justify="flex-end" w="100%">
       {/* A key with a lease cannot be edited, because a put would detach it from the lease and make it permanent. */}
       {entry.leaseId === null && (
-        <Action needs={NEEDS} label={`Edit ${entry.key}`} icon={Pencil} look="icon" isWide>
+        <Action needs={needsOf(entry.key)} label={`Edit ${entry.key}`} icon={Pencil} look="icon" isWide>
           <KeyForm entry={entry} />
         </Action>
       )}
-      <Action needs={NEEDS} label={`Delete ${entry.key}`} icon={Trash2} look="icon">
+      <Action needs={needsOf(entry.key)} label={`Delete ${entry.key}`} icon={Trash2} look="icon">
         <DeleteForm entry={entry} />
       </Action>
     </Group>
@@ -109,8 +116,8 @@ function KeyForm({ entry }: { readonly entry: Entry | null }): ReactNode {
   const [value, setValue] = useInputState(shown.text)
   const [encoding, setEncoding] = useInputState<Encoding>(shown.encoding)
   const change = useChange(entry)
-  const run = async (): Promise<string> => {
-    await change(key, encodePayload('value', value, encoding, 'save the key'))
+  const run: Run = async (options) => {
+    await change(key, encodePayload('value', value, encoding, 'save the key'), options)
     return `Saved ${key}`
   }
   return (
@@ -126,6 +133,10 @@ function KeyForm({ entry }: { readonly entry: Entry | null }): ReactNode {
       />
       <Textarea
         label="Value"
+        description={
+          entry?.ttlMs !== undefined &&
+          `The key keeps its TTL of ${formatDuration(entry.ttlMs)}, which starts again.`
+        }
         rows={8}
         resize="vertical"
         spellCheck={false}
@@ -140,8 +151,8 @@ function KeyForm({ entry }: { readonly entry: Entry | null }): ReactNode {
 
 function DeleteForm({ entry }: { readonly entry: Entry }): ReactNode {
   const change = useChange(entry)
-  const run = async (): Promise<string> => {
-    await change(entry.key, null)
+  const run: Run = async (options) => {
+    await change(entry.key, null, options)
     return `Deleted ${entry.key}`
   }
   return (
@@ -152,13 +163,19 @@ function DeleteForm({ entry }: { readonly entry: Entry }): ReactNode {
 }
 
 /** Returns a function that changes a key only if it is unchanged since the dialog opened. A null value deletes the key. */
-function useChange(entry: Entry | null): (key: string, value: Uint8Array | null) => Promise<void> {
+function useChange(
+  entry: Entry | null,
+): (key: string, value: Uint8Array | null, options: Parameters<Run>[0]) => Promise<void> {
   const { client } = useSession()
-  const [revision] = useState(entry?.revision ?? 0)
-  return async (key, value) => {
+  const { revision = 0, ttlMs } = entry ?? {}
+  return async (key, value, options) => {
     const { succeeded } = await client
       .keys()
-      .compareAndSet([{ key, revision }], [value === null ? { key, delete: true } : { key, value }])
+      .compareAndSet(
+        [{ key, revision }],
+        [value === null ? { key, delete: true } : { key, value, ttlMs }],
+        options,
+      )
     if (succeeded) return
     throw new Error(
       revision === 0

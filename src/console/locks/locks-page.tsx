@@ -6,7 +6,7 @@ import type { ReactNode } from 'react'
 import type { Client, LeaseDescription, LockClaim } from '../../browser.ts'
 import { useParameter } from '../route.ts'
 import { READ, TOKEN_USER, useSession } from '../session/session.ts'
-import { Action, ConfirmForm } from '../ui/action.tsx'
+import { Action, ConfirmForm, type Run } from '../ui/action.tsx'
 import { DataTable, nameColumn, numberColumn, type Column } from '../ui/data-table.tsx'
 import { formatDuration } from '../ui/format.ts'
 import { Empty, Loaded, Page, Panel } from '../ui/states.tsx'
@@ -51,7 +51,6 @@ const LEASE_COLUMNS: readonly Column<LeaseDescription>[] = [
   numberColumn('Keys', ({ keyCount }) => keyCount),
   numberColumn('TTL', ({ ttlMs }) => ttlMs, duration),
   numberColumn('Remaining', ({ remainingMs }) => remainingMs, duration),
-  { title: '', width: '48px', cell: (lease) => <Revoke {...lease} /> },
 ]
 
 export function LocksPage(): ReactNode {
@@ -60,6 +59,9 @@ export function LocksPage(): ReactNode {
   const leases = useQuery({ queryKey: ['leases'], queryFn: () => client.keys().listLeases(READ) })
   const locks = useQuery({ queryKey: ['locks', prefix], queryFn: () => readClaims(client, prefix) })
   const leaseById = new Map(leases.data?.map((lease) => [lease.id, lease]))
+  const revoke = (lease: LeaseDescription): ReactNode => (
+    <Revoke {...lease} claim={locks.data?.find(({ leaseId }) => leaseId === lease.id)} />
+  )
   // The prefix is sent to the broker instead of filtering locally, because a user may be allowed to read only some locks.
   const actions = (
     <TextInput
@@ -75,7 +77,7 @@ export function LocksPage(): ReactNode {
   return (
     <Page title="Locks" actions={actions}>
       <Panel title="Holders and waiters">
-        <Loaded query={locks}>
+        <Loaded query={locks} remedy="If you may read only some locks, type their prefix">
           {(claims) => (
             <DataTable
               label="Holders and waiters"
@@ -98,7 +100,7 @@ export function LocksPage(): ReactNode {
             <DataTable
               label="Leases"
               rows={rows}
-              columns={LEASE_COLUMNS}
+              columns={[...LEASE_COLUMNS, { title: '', width: '48px', cell: revoke }]}
               keyOf={({ id }) => id}
               maxHeight={TABLE_HEIGHT}
               empty={
@@ -114,16 +116,23 @@ export function LocksPage(): ReactNode {
   )
 }
 
-function Revoke({ id, user: owner }: LeaseDescription): ReactNode {
+function Revoke({
+  id,
+  user: owner,
+  claim,
+}: LeaseDescription & { readonly claim: Omit<ClaimRow, 'lease'> | undefined }): ReactNode {
   const { client, user } = useSession()
   // Assume that a user who signed in with a token or certificate may own any lease, because the page does not know that user's name.
   const mayOwn = user === null || user === TOKEN_USER || user === owner
-  const run = async (): Promise<string> =>
-    (await client.keys().revokeLease(id)) ? `Revoked lease ${id}` : `Lease ${id} had already ended`
+  const run: Run = async (options) =>
+    (await client.keys().revokeLease(id, options)) ? `Revoked lease ${id}` : `Lease ${id} had already ended`
   return (
     <Action
       needs={[onTopic('WRITE'), ...(mayOwn ? [] : [onCluster('ALTER')])]}
       label={`Revoke lease ${id}`}
+      detail={
+        claim === undefined ? null : `${claim.position === 0 ? 'holder of' : 'waiter for'} lock ${claim.name}`
+      }
       icon={Ban}
       look="icon"
     >

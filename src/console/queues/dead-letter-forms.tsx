@@ -5,7 +5,7 @@ import { useId, type ReactNode } from 'react'
 import type { DeadLetter } from '../../browser.ts'
 import { tallyDeadLetters, type LetterFilter } from '../../inspection/search-dead-letters.ts'
 import { READ, useSession } from '../session/session.ts'
-import { ActionForm } from '../ui/action.tsx'
+import { ActionForm, type Run } from '../ui/action.tsx'
 import { counted, visible } from '../ui/format.ts'
 import { parseInteger } from '../ui/input.ts'
 import { ErrorAlert } from '../ui/states.tsx'
@@ -34,11 +34,12 @@ export function DeadLetterForm({ verb, groupId, filter = { text: '' }, only }: P
       return tallyDeadLetters(client, groupId, { ...READ, ...filter, only, limit, signal })
     },
     () => false,
+    true,
   )
   const tally = query.data?.found
   const isCounted = query.isSuccess && tally?.isDone === true && limitText === typedLimit
-  const run = async (): Promise<string> => {
-    const { selection } = tally!
+  const run: Run = async (options) => {
+    const selection = { ...tally!.selection, ...options }
     if (verb === 'Discard')
       return `Discarded ${counted(await admin.discardDeadLetters(groupId, selection), 'dead letter')}`
     const count = await admin.redriveDeadLetters(groupId, { ...selection, topic: topic || undefined })

@@ -1,7 +1,7 @@
 /** The dead letters of a queue that were neither redriven nor discarded: their counts by error, and a page of them. */
 import { Box, Button, Checkbox, Group, SegmentedControl } from '@mantine/core'
 import { Redo2, Trash2 } from 'lucide-react'
-import { Fragment, useState, type ReactNode } from 'react'
+import { useState, type ReactNode } from 'react'
 import type { DeadLetter, QueueDescription } from '../../browser.ts'
 import { placeText } from '../../inspection/job-text.ts'
 import {
@@ -26,9 +26,9 @@ import { Name } from '../ui/text.tsx'
 import { DeadLetterForm } from './dead-letter-forms.tsx'
 import { discardNeeds, redriveNeeds } from './dead-letter-needs.ts'
 import { ErrorCounts } from './error-counts.tsx'
-import { Facts } from './facts.tsx'
+import { Facts, StackTrace } from './facts.tsx'
 import { usePages } from './use-pages.tsx'
-import { ScanStatus, useScan } from './use-scan.tsx'
+import { isCheap, ScanStatus, useScan } from './use-scan.tsx'
 
 interface Props {
   readonly queue: QueueDescription
@@ -56,8 +56,8 @@ function nameOf({ name, key, origin }: DeadLetter): ReactNode {
 const REASON = nameColumn<DeadLetter>('Reason', ({ error, reason }) => error ?? reason ?? '')
 
 const COLUMNS: readonly Column<DeadLetter>[] = [
-  { title: 'Name or key', width: 'minmax(130px, 1.3fr)', cell: nameOf },
-  { title: 'Value', width: 'minmax(160px, 2.5fr)', cell: ({ value }) => <Preview bytes={value} /> },
+  { title: 'Name or key', width: 'minmax(130px, 2.5fr)', cell: nameOf },
+  { title: 'Value', width: 'minmax(120px, 1.8fr)', cell: ({ value }) => <Preview bytes={value} /> },
   { ...REASON, width: 'minmax(160px, 2.2fr)' },
   { title: 'Attempts', width: '76px', cell: ({ deliveryCount }) => deliveryCount },
   {
@@ -125,7 +125,7 @@ function Letters({ queue, text, topic }: Props & { readonly topic: string }): Re
         if (isFull && !isNewest) return
       }
     },
-    () => !isFiltered && LIST_POLL_MS,
+    (found) => (!isFiltered || isCheap(found)) && LIST_POLL_MS,
   )
   const { rows = [], next = null, searchedCount = 0 } = scan.query.data?.found ?? {}
   const mayChoose = useMay(discardNeeds(groupId, topic)) && !isReadOnly
@@ -154,14 +154,14 @@ function Letters({ queue, text, topic }: Props & { readonly topic: string }): Re
   const aside = (
     <Group gap="xs">
       {chosen.length > 0 || (isFiltered && rows.length > 0) ? (
-        <Fragment key={scope}>
+        <>
           <Action needs={discardNeeds(groupId, topic)} label={`Discard ${scope}`} icon={Trash2}>
             <DeadLetterForm verb="Discard" groupId={groupId} {...selection} />
           </Action>
           <Action needs={redriveNeeds(groupId, topic)} label={`Redrive ${scope}`} icon={Redo2}>
             <DeadLetterForm verb="Redrive" groupId={groupId} {...selection} />
           </Action>
-        </Fragment>
+        </>
       ) : (
         <span className="dimmed wrapping">
           From <Name text={topic} to={['topics', topic]} />
@@ -260,15 +260,7 @@ function failureOf(letter: DeadLetter): ReactNode {
           }}
         />
       </Panel>
-      {letter.stack !== undefined && (
-        <Box mt="md">
-          <Panel title="Stack trace">
-            <pre className="stack-trace mono" tabIndex={0}>
-              {visible(letter.stack, true)}
-            </pre>
-          </Panel>
-        </Box>
-      )}
+      <StackTrace text={letter.stack} />
     </Box>
   )
 }

@@ -6,7 +6,7 @@ import { tallyDeadLetters, type Tally } from '../../inspection/search-dead-lette
 import { setParameters } from '../route.ts'
 import { READ, useSession } from '../session/session.ts'
 import { DataTable, numberColumn } from '../ui/data-table.tsx'
-import { counted, formatCount } from '../ui/format.ts'
+import { counted, formatCount, sumOf } from '../ui/format.ts'
 import { Loaded } from '../ui/states.tsx'
 import { Name } from '../ui/text.tsx'
 import { ScanStatus, useScan } from './use-scan.tsx'
@@ -14,20 +14,23 @@ import { ScanStatus, useScan } from './use-scan.tsx'
 /** The number of dead letters that are counted automatically. Counting downloads each one, so more are counted only on request. */
 const UNASKED_MAX = 10_000
 const RECOUNT_MS = 10_000
+const VISIBLE_ERRORS = 7
 
 export function ErrorCounts({ queue }: { readonly queue: QueueDescription }): ReactNode {
-  const { groupId, deadLetters } = queue
+  const { groupId, deadLetters, partitions } = queue
+  // Redriven jobs that fail again leave the number of dead letters as it was.
+  const version = `${deadLetters} ${sumOf(partitions.map(({ deadLettered }) => deadLettered))}`
   const { client } = useSession()
   const [limit, setLimit] = useState(UNASKED_MAX)
-  const scan = useScan<Tally & { readonly deadLetters: number | null }>(
+  const scan = useScan<Tally & { readonly version: string }>(
     ['dead-letter-errors', groupId, limit],
     async function* (signal) {
       for await (const tally of tallyDeadLetters(client, groupId, { ...READ, text: '', limit, signal }))
-        yield { ...tally, deadLetters }
+        yield { ...tally, version }
     },
     (found) =>
       (found?.searchedCount ?? 0) <= UNASKED_MAX &&
-      (!found?.isDone || found.deadLetters !== deadLetters) &&
+      (!found?.isDone || found.version !== version) &&
       RECOUNT_MS,
   )
   const tally = scan.query.data?.found ?? null
@@ -39,6 +42,7 @@ export function ErrorCounts({ queue }: { readonly queue: QueueDescription }): Re
           {tally === null
             ? 'Counting by error'
             : `${hasMore ? 'The first ' : ''}${counted(count, 'dead letter')}${tally.isDone ? '' : ' so far'}, by error`}
+          {errors.length > VISIBLE_ERRORS && `: ${counted(errors.length, 'error')}`}
           {otherCount > 0 && `; ${formatCount(otherCount)} have errors that are not listed`}
         </ScanStatus>
         {hasMore && (
@@ -53,7 +57,7 @@ export function ErrorCounts({ queue }: { readonly queue: QueueDescription }): Re
             label="Errors"
             rows={errors}
             keyOf={({ error }) => error}
-            maxHeight="200px"
+            maxHeight="336px"
             onRowClick={({ error }) => setParameters({ error })}
             empty={null}
             columns={[

@@ -1,6 +1,8 @@
 /** A list of facts about a job or a dead letter. Values are shown in full, and only as text nodes, never as HTML. */
+import { Box } from '@mantine/core'
 import type { ReactNode } from 'react'
 import { visible } from '../ui/format.ts'
+import { Panel } from '../ui/states.tsx'
 
 /** A fact without a value is left out. */
 export function Facts({ facts }: { readonly facts: Readonly<Record<string, ReactNode>> }): ReactNode {
@@ -16,5 +18,18 @@ export function Facts({ facts }: { readonly facts: Readonly<Record<string, React
           ),
       )}
     </dl>
+  )
+}
+
+export function StackTrace({ text }: { readonly text: string | undefined }): ReactNode {
+  if (text === undefined) return null
+  return (
+    <Box mt="md">
+      <Panel title="Stack trace">
+        <pre className="stack-trace mono" tabIndex={0}>
+          {visible(text, true)}
+        </pre>
+      </Panel>
+    </Box>
   )
 }

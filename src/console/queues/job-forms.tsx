@@ -1,22 +1,23 @@
 /** The forms that cancel jobs, and move their due times. */
-import { Text, TextInput } from '@mantine/core'
+import { Checkbox, Text, TextInput } from '@mantine/core'
 import { useInputState } from '@mantine/hooks'
 import type { ReactNode } from 'react'
 import type { JobSelection, QueueOffset } from '../../browser.ts'
 import { placeText } from '../../inspection/job-text.ts'
 import { useSession } from '../session/session.ts'
-import { ActionForm, ConfirmForm } from '../ui/action.tsx'
+import { ActionForm, ConfirmForm, type Run } from '../ui/action.tsx'
 import { counted } from '../ui/format.ts'
+import { timeFieldOf } from '../ui/input.ts'
 
 interface Props {
   readonly groupId: string
-  readonly job: QueueOffset
+  readonly job: QueueOffset & { readonly dueMs: number | null }
 }
 
 export function CancelForm({ groupId, job }: Props): ReactNode {
   const { admin } = useSession()
-  const run = async (): Promise<string> =>
-    (await admin.cancelJob(groupId, job)) ? `Cancelled job ${placeText(job)}` : finished(job)
+  const run: Run = async (options) =>
+    (await admin.cancelJob(groupId, job, options)) ? `Cancelled job ${placeText(job)}` : finished(job)
   return (
     <ActionForm submit="Cancel the job" run={run} isDestructive>
       <Text size="sm">This queue will not run the job. Its record stays in the topic.</Text>
@@ -26,8 +27,8 @@ export function CancelForm({ groupId, job }: Props): ReactNode {
 
 export function CancelManyForm({ groupId, states }: JobSelection & { readonly groupId: string }): ReactNode {
   const { admin } = useSession()
-  const run = async (): Promise<string> =>
-    `Cancelled ${counted((await admin.cancelJobs(groupId, { states })).cancelledCount, 'job')}`
+  const run: Run = async (options) =>
+    `Cancelled ${counted((await admin.cancelJobs(groupId, { states }, options)).cancelledCount, 'job')}`
   return (
     <ConfirmForm submit="Cancel the jobs" run={run} phrase={groupId}>
       {`This cancels every ${states.join(' and ')} job of the queue, also those on other pages. Their records stay in the topic.`}
@@ -37,8 +38,8 @@ export function CancelManyForm({ groupId, states }: JobSelection & { readonly gr
 
 export function RunNowForm({ groupId, job }: Props): ReactNode {
   const { admin } = useSession()
-  const run = async (): Promise<string> =>
-    (await admin.runJobNow(groupId, job)) ? `Job ${placeText(job)} is due now` : finished(job)
+  const run: Run = async (options) =>
+    (await admin.runJobNow(groupId, job, options)) ? `Job ${placeText(job)} is due now` : finished(job)
   return (
     <ActionForm submit="Run the job now" run={run}>
       <Text size="sm">This ends the delay. A pause, a rate limit and the order of its key still apply.</Text>
@@ -48,20 +49,26 @@ export function RunNowForm({ groupId, job }: Props): ReactNode {
 
 export function RescheduleForm({ groupId, job }: Props): ReactNode {
   const { admin } = useSession()
-  const [time, setTime] = useInputState('')
-  const run = async (): Promise<string> =>
-    (await admin.rescheduleJob(groupId, job, new Date(time)))
+  const [time, setTime] = useInputState(timeFieldOf(job.dueMs ?? NaN))
+  const [runsNow, setRunsNow] = useInputState(false)
+  const isPast = Date.parse(time) <= Date.now()
+  const run: Run = async (options) =>
+    (await admin.rescheduleJob(groupId, job, new Date(time), options))
       ? `Rescheduled job ${placeText(job)}`
       : finished(job)
   return (
-    <ActionForm submit="Reschedule the job" run={run} isDisabled={time === ''}>
+    <ActionForm submit="Reschedule the job" run={run} isDisabled={time === '' || (isPast && !runsNow)}>
       <TextInput
         label="Due at (local time)"
         type="datetime-local"
         data-autofocus
         value={time}
+        step={1}
         onChange={setTime}
       />
+      {isPast && (
+        <Checkbox label="That time has passed. Run the job at once" checked={runsNow} onChange={setRunsNow} />
+      )}
     </ActionForm>
   )
 }

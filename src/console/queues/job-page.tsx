@@ -12,8 +12,9 @@ import { RecordDetails } from '../records/record-details.tsx'
 import { hrefOf, useParameter } from '../route.ts'
 import { READ, useSession } from '../session/session.ts'
 import { formatDuration, formatTime } from '../ui/format.ts'
-import { Loaded, Page, Panel } from '../ui/states.tsx'
+import { currentOf, Loaded, Page, Panel } from '../ui/states.tsx'
 import { Facts } from './facts.tsx'
+import { JobStack } from './job-stack.tsx'
 import { JobControls, STATE_LABELS } from './jobs-panel.tsx'
 
 const COLORS = { waiting: 'gray', delayed: 'gray', running: 'blue', failed: 'red' }
@@ -42,7 +43,7 @@ export function JobPage({
       return { ...details, record: known ?? (details.record && detached(details.record)) }
     },
   })
-  const job = query.data?.job
+  const job = currentOf(query)?.job
   return (
     <Page
       title={query.data?.name ?? placeText(place)}
@@ -53,7 +54,7 @@ export function JobPage({
         )
       }
       leadsWithActions
-      actions={job && <JobControls groupId={groupId} job={job} look="default" />}
+      actions={job && <JobControls groupId={groupId} job={job} name={query.data!.name} look="default" />}
     >
       <Loaded query={query}>
         {(details) => (
@@ -61,6 +62,7 @@ export function JobPage({
             <Panel title="Job">
               <Facts facts={factsOf(details, place)} />
             </Panel>
+            <JobStack details={details} place={place} />
             {details.record !== null && <RecordDetails record={details.record} />}
           </>
         )}

@@ -7,6 +7,7 @@ import type { JobState, QueueDescription, QueueOffset } from '../../browser.ts'
 import { listNamedJobs, type JobRow as Row } from '../../inspection/find-named-job.ts'
 import { placeText, priorityOf } from '../../inspection/job-text.ts'
 import { searchJobs } from '../../inspection/search-jobs.ts'
+import { toText } from '../records/payload.ts'
 import { Preview } from '../records/record-details.tsx'
 import { hrefOf, useParameter } from '../route.ts'
 import { onGroup, onTopic } from '../session/permissions.ts'
@@ -18,7 +19,7 @@ import { Empty, ErrorAlert, Loaded, Panel } from '../ui/states.tsx'
 import { Name } from '../ui/text.tsx'
 import { CancelForm, CancelManyForm, RescheduleForm, RunNowForm } from './job-forms.tsx'
 import { usePages } from './use-pages.tsx'
-import { ScanStatus, useScan } from './use-scan.tsx'
+import { isCheap, ScanStatus, useScan } from './use-scan.tsx'
 
 const PAGE_JOBS = 100
 /** The jobs are polled at a long interval, because each listing reads records. */
@@ -61,10 +62,14 @@ function columnsOf(queue: QueueDescription, rows: readonly Row[], isPhone: boole
   const actions: Column<Row> = {
     title: 'Actions',
     width: '108px',
-    // Stop click events here, because clicks in the controls' dialogs would otherwise bubble up to the row.
     cell: (job) => (
-      <Group gap={2} wrap="nowrap" onClick={(event) => event.stopPropagation()}>
-        <JobControls groupId={groupId} job={job} look="icon" />
+      <Group gap={2} wrap="nowrap">
+        <JobControls
+          groupId={groupId}
+          job={job}
+          name={job.name ?? (job.key && toText(job.key))}
+          look="icon"
+        />
       </Group>
     ),
   }
@@ -127,7 +132,7 @@ export function JobsPanel({
         limit: PAGE_JOBS,
         signal,
       }),
-    () => text === '' && POLL_MS,
+    (found) => (text === '' || isCheap(found)) && POLL_MS,
   )
   const { rows: listed = [], next = null, searchedCount = 0 } = scan.query.data?.found ?? {}
   // The job with exactly this name comes first. The listing may not have reached it, and lacks it once it has ended.
@@ -136,10 +141,12 @@ export function JobsPanel({
     queryFn: ({ signal }) => listNamedJobs(client, queue, text, { ...READ, signal }),
     enabled: text !== '',
     gcTime: 0,
-    refetchInterval: false,
   })
-  const named = (lookup.data ?? []).filter((job) => after === undefined && (state ?? job.state) === job.state)
-  const rows = [...new Map<string, Row>([...named, ...listed].map((job) => [placeText(job), job])).values()]
+  const named = new Map(lookup.data?.map((job) => [placeText(job), job]))
+  const rows = [
+    ...[...named.values()].filter((job) => after === undefined && (state ?? job.state) === job.state),
+    ...listed.filter((job) => !named.has(placeText(job))),
+  ]
   const columns = columnsOf(queue, rows, useIsPhone())
   const aside = (
     <Group gap="xs">
@@ -172,13 +179,19 @@ export function JobsPanel({
     ) : (
       <Empty
         title={`No ${state ?? 'unfinished'} jobs${text === '' ? '' : ' match'}${after ? ' on this page' : ''}`}
-      />
+      >
+        {text !== '' &&
+          (queue.settings.outcomes === false
+            ? 'Completed jobs cannot be found, because the queue stores no outcomes.'
+            : 'A completed job is found only by its whole name.')}
+      </Empty>
     )
   return (
     <Panel title="Jobs" aside={aside}>
       {text !== '' && (
         <ScanStatus scan={scan}>
-          Found {formatCount(rows.length)} in {counted(searchedCount + rows.length - listed.length, 'job')}
+          Found {formatCount(rows.length)} in{' '}
+          {counted(searchedCount + Math.max(0, rows.length - listed.length), 'job')}
         </ScanStatus>
       )}
       {lookup.error !== null && !scan.query.isError && <ErrorAlert error={lookup.error} />}
@@ -201,13 +214,19 @@ export function JobsPanel({
 
 interface ControlsProps {
   readonly groupId: string
-  readonly job: QueueOffset & Pick<Row, 'state'>
+  readonly job: QueueOffset & Pick<Row, 'state' | 'dueMs'>
+  /** Its name or key. */
+  readonly name: string | null
   readonly look: 'icon' | 'default'
 }
 
-export function JobControls({ groupId, job, look }: ControlsProps): ReactNode {
+export function JobControls({ groupId, job, name: detail, look }: ControlsProps): ReactNode {
   if (job.state !== 'waiting' && job.state !== 'delayed') return null
-  const shared = { needs: [onGroup('READ', groupId), onTopic('READ', job.topic)], look }
+  const shared = {
+    needs: [onGroup('READ', groupId), onTopic('READ', job.topic)],
+    look,
+    detail: detail?.slice(0, 80) || null,
+  }
   const name = look === 'icon' ? `job ${placeText(job)}` : 'job'
   return (
     <>

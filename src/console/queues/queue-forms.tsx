@@ -1,11 +1,13 @@
 /** The forms that pause, resume and limit a queue. */
-import { NativeSelect, Text, TextInput } from '@mantine/core'
+import { Alert, NativeSelect, Text, TextInput } from '@mantine/core'
 import { useInputState } from '@mantine/hooks'
+import { useQuery } from '@tanstack/react-query'
 import type { ReactNode } from 'react'
 import type { QueueDescription } from '../../browser.ts'
-import { useSession } from '../session/session.ts'
-import { ActionForm } from '../ui/action.tsx'
+import { READ, useSession } from '../session/session.ts'
+import { ActionForm, type Run } from '../ui/action.tsx'
 import { parseInteger } from '../ui/input.ts'
+import { checkUnchanged } from '../ui/unchanged.ts'
 
 interface Props {
   readonly queue: QueueDescription
@@ -16,12 +18,19 @@ const INTERVALS: Readonly<Record<number, string>> = { 1000: 'second', 60_000: 'm
 export function PauseForm({ queue: { groupId, settings } }: Props): ReactNode {
   const { admin } = useSession()
   const isPaused = settings.paused === true
-  const run = async (): Promise<string> => {
-    await (isPaused ? admin.resumeQueue(groupId) : admin.pauseQueue(groupId))
+  const { data: isDone = false } = useQuery({
+    queryKey: ['queue-pause', groupId, isPaused],
+    queryFn: async () => (await admin.describeQueues([groupId], READ))[0]!.settings.paused === !isPaused,
+    meta: { isPreview: true },
+    gcTime: 0,
+  })
+  const run: Run = async (options) => {
+    await (isPaused ? admin.resumeQueue(groupId, options) : admin.pauseQueue(groupId, options))
     return `${isPaused ? 'Resumed' : 'Paused'} queue ${groupId}`
   }
   return (
-    <ActionForm submit={isPaused ? 'Resume the queue' : 'Pause the queue'} run={run}>
+    <ActionForm submit={isPaused ? 'Resume the queue' : 'Pause the queue'} run={run} isDisabled={isDone}>
+      {isDone && <Alert color="yellow">The queue was {isPaused ? 'resumed' : 'paused'} meanwhile.</Alert>}
       <Text size="sm">
         {isPaused
           ? 'Workers will get jobs again.'
@@ -36,13 +45,16 @@ export function RateLimitForm({ queue: { groupId, settings } }: Props): ReactNod
   const { rateLimit = 0, rateLimitIntervalMs = 1000 } = settings
   const [count, setCount] = useInputState(rateLimit === 0 ? '' : String(rateLimit))
   const [interval, setInterval] = useInputState(String(rateLimitIntervalMs))
-  const run = async (): Promise<string> => {
+  const run: Run = async (options) => {
     if (count === '') {
-      await admin.configureQueue(groupId, { rateLimit: null, rateLimitIntervalMs: null })
+      await admin.configureQueue(groupId, { rateLimit: null, rateLimitIntervalMs: null }, options)
       return `Removed the rate limit of queue ${groupId}`
     }
     const limit = { rateLimit: parseInteger('the limit', count, 1), rateLimitIntervalMs: Number(interval) }
-    await admin.configureQueue(groupId, limit)
+    const [{ settings: now }] = (await admin.describeQueues([groupId], options)) as [QueueDescription]
+    const shown = [settings.rateLimit, settings.rateLimitIntervalMs]
+    checkUnchanged('save the limit', 'it has changed', shown, [now.rateLimit, now.rateLimitIntervalMs])
+    await admin.configureQueue(groupId, limit, options)
     return `Limited queue ${groupId} to ${limit.rateLimit} per ${intervalText(limit.rateLimitIntervalMs)}`
   }
   const choices = new Set([...Object.keys(INTERVALS), String(rateLimitIntervalMs)])

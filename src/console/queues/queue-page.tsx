@@ -21,7 +21,7 @@ import {
   formatTime,
 } from '../ui/format.ts'
 import { withSample, type Sample } from '../ui/history.ts'
-import { Empty, ErrorAlert, Loaded, Page, Panel } from '../ui/states.tsx'
+import { currentOf, Empty, ErrorAlert, Loaded, Page, Panel } from '../ui/states.tsx'
 import { QueueBadge, Stat } from '../ui/text.tsx'
 import { TimeChart } from '../ui/time-chart.tsx'
 import { withActivity, type ActivityHistory } from './activity-history.ts'
@@ -51,7 +51,7 @@ const CHARTS = [
   { name: 'completed', title: 'Completed per second', format: formatCompact },
   { name: 'failed', title: 'Failed attempts per second', format: formatCompact },
   { name: 'wait', title: 'Mean time waiting', format: formatFineDuration },
-  { name: 'run', title: 'Mean time running', format: formatFineDuration },
+  { name: 'run', title: 'Mean time with a worker', format: formatFineDuration },
 ] as const
 
 const COLUMNS: readonly Column<QueuePartition>[] = [
@@ -82,7 +82,9 @@ export function QueuePage({ groupId }: { readonly groupId: string }): ReactNode 
       }
     },
   })
-  const queue = query.data?.queue
+  const queue = currentOf(query)?.queue
+  // The actions at the top cover the dead letters that the page lists.
+  const filter = { text: useParameter('q')[0].trim(), error: useParameter('error')[0] || undefined }
   const deadLetterTopic = queue?.settings.deadLetterTopic ?? ''
   const isPaused = queue?.settings.paused === true
   // Hide the controls if the settings are unknown, as for a user who may not read them.
@@ -103,7 +105,7 @@ export function QueuePage({ groupId }: { readonly groupId: string }): ReactNode 
   const actions = deadLetterTopic !== '' && (
     <>
       <Action needs={discardNeeds(groupId, deadLetterTopic)} label="Discard dead letters" icon={Trash2}>
-        <DeadLetterForm verb="Discard" groupId={groupId} />
+        <DeadLetterForm verb="Discard" groupId={groupId} filter={filter} />
       </Action>
       <Action
         needs={redriveNeeds(groupId, deadLetterTopic)}
@@ -111,7 +113,7 @@ export function QueuePage({ groupId }: { readonly groupId: string }): ReactNode 
         icon={Redo2}
         look="primary"
       >
-        <DeadLetterForm verb="Redrive" groupId={groupId} />
+        <DeadLetterForm verb="Redrive" groupId={groupId} filter={filter} />
       </Action>
     </>
   )
@@ -167,11 +169,7 @@ function Details({ queue, depths, history }: QueueView): ReactNode {
                   : '–'}
             </Stat>
             <Stat label="Completed" detail={counted(activity.failed, 'failure')}>
-              <span title={`Since ${formatTime(activity.sinceMs).slice(0, 19)}`}>
-                {activity.completed < 1e6
-                  ? formatCount(activity.completed)
-                  : formatCompact(activity.completed)}
-              </span>
+              {activity.completed < 1e6 ? formatCount(activity.completed) : formatCompact(activity.completed)}
             </Stat>
           </>
         )}
@@ -185,6 +183,11 @@ function Details({ queue, depths, history }: QueueView): ReactNode {
           {queue.members.length}
         </Stat>
       </div>
+      {activity !== undefined && (
+        <span className="dimmed">
+          Completed jobs and failures are counted since {formatTime(activity.sinceMs).slice(0, 19)}.
+        </span>
+      )}
       {problem !== null && <ErrorAlert error={new Error(problem)} />}
       <NotesAlert notes={[...findQueueNotes([queue], Date.now()), ...findUnreadJobs(queue)]} />
       <FilterInput label="Find a job by name, ID or content" width="min(100%, 420px)" />

@@ -4,6 +4,8 @@ import { useQuery, type UseQueryResult } from '@tanstack/react-query'
 import { useRef, type ReactNode } from 'react'
 import { useSession } from '../session/session.ts'
 
+const REPEATED_COUNT_MAX = 2000
+
 export interface Scanned<T> {
   /** The results so far. Null until the first results arrive. */
   readonly found: T | null
@@ -22,16 +24,19 @@ export interface Scan<T> {
  *
  * @param steps - Yields the cumulative result so far.
  * @param repeatMs - Returns the delay before a finished or failed scan is repeated, or false for no repeat.
+ * @param isPreview - Whether a dialog acts on the result, which no action may then refresh.
  */
 export function useScan<T>(
   queryKey: readonly unknown[],
   steps: (signal: AbortSignal) => AsyncIterable<T>,
   repeatMs: (found: T | null) => number | false,
+  isPreview = false,
 ): Scan<T> {
   const { queries } = useSession()
   const cancellation = useRef<AbortController>(null)
   const query = useQuery<Scanned<T>>({
     queryKey,
+    meta: { isPreview },
     gcTime: 0,
     structuralSharing: false,
     refetchOnWindowFocus: false,
@@ -57,6 +62,11 @@ export function useScan<T>(
     isRunning: query.isFetching && query.data?.state !== 'done',
     cancel: () => cancellation.current?.abort(),
   }
+}
+
+/** Whether a search has read so little that it can be repeated, so that its matches stay up to date. */
+export function isCheap(found: { readonly searchedCount: number } | null): boolean {
+  return (found?.searchedCount ?? 0) <= REPEATED_COUNT_MAX
 }
 
 /** @param children - How far the scan has come. */

@@ -5,7 +5,7 @@
 import { keyPartitioner, librdkafkaPartitioner, type Assignment, type Client } from '../../browser.ts'
 import { READ } from '../session/session.ts'
 import { peek } from './peek.ts'
-import { decodeKey } from './search.ts'
+import { decodePayload } from './search.ts'
 
 export interface KeyPartitions {
   readonly partitioner: string
@@ -73,7 +73,7 @@ export async function findKeyPartitions(
   await sample(newest)
   const [found] = fitting
   if (found === undefined || distinct.size < DISTINCT_KEYS_MIN) return null
-  for (const key of prefixed.values()) if ((await decodeKey(client, key, signal)) !== null) return null
+  for (const key of prefixed.values()) if ((await decodePayload(client, key, signal)) !== null) return null
   const holding = new Set(keys.map((key) => found[1](key, partitions.length)))
   return { partitioner: found[0], partitions: partitions.filter((partition) => holding.has(partition)) }
 }

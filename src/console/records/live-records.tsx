@@ -9,6 +9,7 @@ import { Status } from '../ui/text.tsx'
 import type { RecordSelection } from './kept-records.ts'
 import { RecordsTable } from './records-table.tsx'
 import { Tail } from './tail.ts'
+import { useLogStarts } from './use-log-starts.ts'
 
 const RENDER_MS = 250
 /** The fields whose changes trigger a new render. */
@@ -41,7 +42,8 @@ export function LiveRecords({ selection }: { readonly selection: RecordSelection
     }
   }, [tail, isRunning])
 
-  const { records, readCount, skippedCount, hasStarted, awaitsBacklog } = view
+  const records = view.records.filter(useLogStarts(selection).exists)
+  const { readCount, skippedCount, hasStarted, awaitsBacklog } = view
   const [label, Icon] = isRunning ? ['Pause', Pause] : error === null ? ['Resume', Play] : ['Retry', RotateCw]
   const summary = (
     <>

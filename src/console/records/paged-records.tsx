@@ -18,6 +18,7 @@ import {
   type Start,
 } from './record-page.ts'
 import { RecordsTable } from './records-table.tsx'
+import { useLogStarts } from './use-log-starts.ts'
 
 const PROGRESS_MS = 250
 const NOTHING_READ: PageProgress = { records: [], readCount: 0, share: 0 }
@@ -49,6 +50,7 @@ export function PagedRecords({ selection, start, mayNarrow }: Props): ReactNode 
   const [narrowed, setNarrowed] = useState<KeyPartitions | null>(null)
   const cancel = useRef<() => void>(undefined)
   const { search } = selection
+  const { startOf, exists } = useLogStarts(selection)
 
   useEffect(() => {
     const stop = new AbortController()
@@ -92,7 +94,12 @@ export function PagedRecords({ selection, start, mayNarrow }: Props): ReactNode 
 
   const { kind, readCount, share } = state
   // Without a search, show no records until the page is complete, because they would be reordered as each partition arrives.
-  const records = search === null && kind === 'reading' ? [] : state.records
+  const records = search === null && kind === 'reading' ? [] : state.records.filter(exists)
+  const isDeleted =
+    'offset' in start &&
+    start.isOldest !== true &&
+    trail.length === 0 &&
+    selection.partitions.some((partition) => start.offset < startOf(partition))
   const next = kind === 'read' ? state.next : []
   const percent = Math.floor(100 * share)
   const summary = (
@@ -108,6 +115,7 @@ export function PagedRecords({ selection, start, mayNarrow }: Props): ReactNode 
         </>
       )}
       {kind === 'cancelled' && <Status tone="warn">Cancelled at {percent}%</Status>}
+      {isDeleted && <Status tone="warn">Offset {start.offset} is deleted. Showing later records</Status>}
       {unavailableCount > 0 && (
         <Status tone="warn">{counted(unavailableCount, 'partition')} unavailable and left out</Status>
       )}

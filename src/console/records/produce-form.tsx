@@ -7,7 +7,7 @@ import type { SchemaRegistry, SchemaVersion, TopicDescription } from '../../brow
 import { codeOf, isDenied } from '../errors.ts'
 import { FORMAT_NAMES } from '../schemas/format-names.ts'
 import { READ, useSession } from '../session/session.ts'
-import { ActionForm } from '../ui/action.tsx'
+import { ActionForm, type Run } from '../ui/action.tsx'
 import { parseInteger } from '../ui/input.ts'
 import { PairsInput, type Pair } from '../ui/pairs-input.tsx'
 import { ErrorAlert } from '../ui/states.tsx'
@@ -62,7 +62,7 @@ export function ProduceForm({ topic }: { readonly topic: TopicDescription }): Re
     }
   }
 
-  const run = async (): Promise<string> => {
+  const run: Run = async (options) => {
     const record = {
       topic: topic.name,
       partition: partition === '' ? undefined : parseInteger('the partition', partition),
@@ -76,7 +76,7 @@ export function ProduceForm({ topic }: { readonly topic: TopicDescription }): Re
       deliveryTimeoutMs: SEND_TIMEOUT_MS,
     })
     try {
-      const delivery = await producer.send(record)
+      const delivery = await producer.send(record, options)
       return `Wrote offset ${delivery.offset} of partition ${delivery.partition}`
     } finally {
       await producer.close()

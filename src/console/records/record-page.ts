@@ -10,7 +10,7 @@ import { READ } from '../session/session.ts'
 import { countFitting, detached, FETCH_LIMITS, type RecordSelection } from './kept-records.ts'
 import { batchMatcherOf } from './search.ts'
 
-export type Start = { readonly offset: number } | { readonly timestamp: number }
+export type Start = { readonly offset: number; readonly isOldest?: true } | { readonly timestamp: number }
 
 /** The offsets of a partition that are left to read. */
 export interface Position extends TopicPartition {

@@ -1,7 +1,7 @@
 /** Browses a topic's records. Everything that selects them is in the page's address. */
 import { Checkbox, Group, SegmentedControl, TextInput } from '@mantine/core'
 import { useDebouncedValue } from '@mantine/hooks'
-import type { ReactNode } from 'react'
+import { useState, type ReactNode } from 'react'
 import type { TopicDescription } from '../../browser.ts'
 import { setParameters, useParameter, useRoute } from '../route.ts'
 import { parseInteger, parseTime, timeFieldOf } from '../ui/input.ts'
@@ -47,6 +47,8 @@ function Toolbar({ topic }: Props): ReactNode {
   const [at, setAt] = useParameter('at')
   const [partition, setPartition] = useParameter('partition')
   const [isolation, setIsolation] = useParameter('isolation')
+  // The address has no time while the field is incomplete.
+  const [typedTime, setTypedTime] = useState('')
   const setMode = (from: string): void => {
     const time = new Date(Date.now() - DEFAULT_AGE_MS).toISOString()
     setParameters({ from, at: from === 'offset' ? '0' : from === 'time' ? time : '' })
@@ -73,11 +75,11 @@ function Toolbar({ topic }: Props): ReactNode {
           aria-label="Start time"
           type="datetime-local"
           step={1}
-          defaultValue={timeFieldOf(Date.parse(at))}
-          // Store the time in UTC, so that a link means the same in every time zone.
-          onChange={({ target: { value } }) =>
-            setAt(Number.isNaN(Date.parse(value)) ? '' : new Date(value).toISOString())
-          }
+          value={utcOf(typedTime) === at ? typedTime : timeFieldOf(Date.parse(at))}
+          onChange={({ target: { value } }) => {
+            setTypedTime(value)
+            setAt(utcOf(value))
+          }}
         />
       )}
       <PartitionInput
@@ -96,6 +98,11 @@ function Toolbar({ topic }: Props): ReactNode {
       </Group>
     </div>
   )
+}
+
+/** The address has the time in UTC, so that a link means the same in every time zone. */
+function utcOf(field: string): string {
+  return Number.isNaN(Date.parse(field)) ? '' : new Date(field).toISOString()
 }
 
 function Records({ topic, query }: Props & { readonly query: URLSearchParams }): ReactNode {
@@ -140,7 +147,7 @@ function startOf(query: URLSearchParams): Start | null {
   const at = query.get('at') ?? ''
   switch (query.get('from')) {
     case 'oldest':
-      return { offset: 0 }
+      return { offset: 0, isOldest: true }
     case 'offset':
       return { offset: parseInteger('the offset', at) }
     case 'time':

@@ -1,10 +1,13 @@
 /** A list of records, of which one can be opened. */
 import { Badge, Button, Group } from '@mantine/core'
+import { useMutation } from '@tanstack/react-query'
 import { Download } from 'lucide-react'
-import type { ReactNode } from 'react'
+import { useContext, type ReactNode } from 'react'
 import type { ConsumerRecord } from '../../browser.ts'
+import { READ, useSession } from '../session/session.ts'
+import { NoticeContext } from '../ui/notices.tsx'
 import { DataTable, type Column } from '../ui/data-table.tsx'
-import { formatBytes, formatTime } from '../ui/format.ts'
+import { counted, formatBytes, formatTime } from '../ui/format.ts'
 import { download } from './download.ts'
 import { toJsonLine } from './payload.ts'
 import { Preview } from './record-details.tsx'
@@ -13,7 +16,7 @@ import { Status } from '../ui/text.tsx'
 import type { RecordSelection } from './kept-records.ts'
 import { KeyPreview } from './key-preview.tsx'
 import { integerOf } from './keys.ts'
-import { placeKey } from './outcomes.ts'
+import { findOutcomes, placeKey } from './outcomes.ts'
 import { useOutcomes } from './use-outcomes.ts'
 
 const OUTCOME_BADGES = {
@@ -83,15 +86,27 @@ export function RecordsTable({
       cell: ({ key, value }) => formatBytes((key?.length ?? 0) + (value?.length ?? 0)),
     },
   ]
-  const save = (): void => {
-    const ordered = records.toSorted((a, b) => a.partition - b.partition || a.offset - b.offset)
-    download(`${records[0]!.topic}.ndjson`, ordered.map(toJsonLine))
-  }
+  const { client } = useSession()
+  const notify = useContext(NoticeContext)
+  // The file cannot mark a record, so producing it would commit those that are aborted or pending.
+  const saving = useMutation({
+    mutationFn: async () => {
+      const found = await findOutcomes(client, records, AbortSignal.timeout(5 * READ.timeoutMs))
+      const committed = records.filter((record) => found.get(placeKey(record)) === 'settled')
+      const ordered = committed.toSorted((a, b) => a.partition - b.partition || a.offset - b.offset)
+      if (ordered.length > 0) download(`${records[0]!.topic}.ndjson`, ordered.map(toJsonLine))
+      const leftCount = records.length - committed.length
+      if (leftCount > 0)
+        notify({ text: `Left out ${counted(leftCount, 'record')}: not known to be committed` })
+    },
+  })
   return (
     <>
       <div className="toolbar records-summary">
         {summary}
-        {outcomes.isError && <Status tone="warn">Cannot check for aborted records</Status>}
+        {(outcomes.isError || saving.isError) && (
+          <Status tone="warn">Cannot check for aborted records</Status>
+        )}
         <Group gap="xs" ml="auto">
           {controls}
           <Button
@@ -99,7 +114,8 @@ export function RecordsTable({
             size="xs"
             leftSection={<Download size={13} />}
             disabled={records.length === 0}
-            onClick={save}
+            loading={saving.isPending}
+            onClick={() => saving.mutate()}
           >
             Download
           </Button>

@@ -34,7 +34,7 @@ export function searchOf(kind: string, name: string, text: string, keyFormat: Ke
     : { kind: 'text', text }
 }
 
-/** Creates the matcher for one batch. For a key or field search, payloads with a schema are decoded to JSON first. */
+/** Creates the matcher for one batch. For a text, key or field search, payloads with a schema are decoded to JSON first. */
 export async function batchMatcherOf(
   client: Client,
   search: Search | null,
@@ -46,9 +46,18 @@ export async function batchMatcherOf(
     const wanted = [search.json, JSON.stringify(search.json)].map(parseExactly)
     const found = new Set<ConsumerRecord>()
     for (const record of records) {
-      const json = await decodeKey(client, record.key, signal)
+      const json = await decodePayload(client, record.key, signal)
       if (json !== null && wanted.some((one) => isSameJson(parseExactly(json), one))) found.add(record)
     }
+    return (record) => found.has(record) || matches(record)
+  }
+  if (search?.kind === 'text') {
+    const found = new Set<ConsumerRecord>()
+    for (const record of records)
+      for (const bytes of [record.key, record.value]) {
+        const json = bytes?.[0] === 0 ? await decodePayload(client, bytes, signal) : null
+        if (json?.toLowerCase().includes(search.text.toLowerCase()) === true) found.add(record)
+      }
     return (record) => found.has(record) || matches(record)
   }
   if (search?.kind !== 'field') return matches
@@ -66,8 +75,8 @@ export async function batchMatcherOf(
   return (record) => matches(decoded.get(record) ?? record)
 }
 
-/** Decodes a key to the JSON that the page shows. Null unless the key has a schema that the user can read. */
-export async function decodeKey(
+/** Decodes a key or value to the JSON that the page shows. Null unless it has a schema that the user can read. */
+export async function decodePayload(
   client: Client,
   key: Uint8Array | null,
   signal: AbortSignal,

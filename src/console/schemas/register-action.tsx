@@ -5,10 +5,11 @@ import { useQuery } from '@tanstack/react-query'
 import { Plus } from 'lucide-react'
 import type { ReactNode } from 'react'
 import type { SchemaDefinition, SchemaReference, SchemaRegistry, SchemaType } from '../../browser.ts'
+import { findNameMistake } from '../../security/typing-mistakes.ts'
 import { codeOf } from '../errors.ts'
 import { onTopic } from '../session/permissions.ts'
 import { READ, useSession } from '../session/session.ts'
-import { Action, ActionForm } from '../ui/action.tsx'
+import { Action, ActionForm, type Run } from '../ui/action.tsx'
 import { visible } from '../ui/format.ts'
 import { ErrorAlert, Loaded } from '../ui/states.tsx'
 import { FORMAT_NAMES } from './format-names.ts'
@@ -89,8 +90,8 @@ function RegisterForm({ initial }: { readonly initial: Draft }): ReactNode {
   })
   const { data: verdict, error } = isComplete && settled === typed ? query : { data: undefined, error: null }
 
-  const run = async (): Promise<string> => {
-    await registry.register(subject, definitionOf(draft))
+  const run: Run = async (options) => {
+    await registry.register(subject, definitionOf(draft), options)
     const { version, id } = await registry.lookUp(subject, definitionOf(draft))
     return `Registered version ${version} of ${subject} with ID ${id}`
   }
@@ -157,8 +158,11 @@ async function judge(registry: SchemaRegistry, draft: Draft): Promise<Verdict> {
     })
   const reasons = await registry.check(subject, definition, READ)
   if (reasons.length > 0) return { title: 'Incompatible', reasons, mayRegister: false }
-  if ((await ifFound(registry.listVersions(subject, READ))) === null)
+  if ((await ifFound(registry.listVersions(subject, READ))) === null) {
+    const mistake = findNameMistake(subject)
+    if (mistake !== null) throw new Error(`Cannot create the subject: ${mistake}`)
     return { title: 'Valid as the first version', reasons, mayRegister: true }
+  }
   const same = await ifFound(registry.lookUp(subject, definition, READ))
   return {
     title: same === null ? 'Compatible' : `The same as version ${same.version}`,

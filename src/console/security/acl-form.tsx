@@ -5,8 +5,9 @@ import { useQuery } from '@tanstack/react-query'
 import { useState, type ReactNode } from 'react'
 import type { AclOperation } from '../../browser.ts'
 import { findSubjectLosses } from '../../health/subject-acl-losses.ts'
+import { findAclMistake } from '../../security/typing-mistakes.ts'
 import { useSession } from '../session/session.ts'
-import { ActionForm } from '../ui/action.tsx'
+import { ActionForm, type Run } from '../ui/action.tsx'
 import { counted, visible } from '../ui/format.ts'
 
 /** The operations that brokers check on each type of resource. */
@@ -66,10 +67,10 @@ export function AclForm(): ReactNode {
     queryFn: () => findSubjectLosses(admin, acls),
   })
 
-  const run = async (): Promise<string> => {
-    if (!/^[^:]+:./.test(principal))
-      throw new Error(`Cannot use "${principal}" as the principal: expected a name such as User:alice`)
-    await admin.createAcls(acls)
+  const run: Run = async (options) => {
+    const mistake = findAclMistake(acls[0]!)
+    if (mistake !== null) throw new Error(`Cannot create the ACLs: ${mistake}`)
+    await admin.createAcls(acls, options)
     return `Created ${counted(operations.length, 'ACL')}`
   }
 

@@ -1,14 +1,16 @@
 /** The access control list. */
-import { Badge } from '@mantine/core'
+import { Badge, Button } from '@mantine/core'
 import { useQuery } from '@tanstack/react-query'
 import { Plus, ShieldCheck, Trash2 } from 'lucide-react'
 import type { ReactNode } from 'react'
 import type { AclBinding } from '../../browser.ts'
+import { useParameter } from '../route.ts'
 import { READ, useSession } from '../session/session.ts'
-import { Action, ConfirmForm } from '../ui/action.tsx'
+import { Action, ConfirmForm, type Run } from '../ui/action.tsx'
 import { DataTable, nameColumn, type Column } from '../ui/data-table.tsx'
 import { FilterInput, useFilter } from '../ui/filter-input.tsx'
 import { Empty, Loaded, Page } from '../ui/states.tsx'
+import { Name } from '../ui/text.tsx'
 import { AclForm } from './acl-form.tsx'
 import { onCluster } from '../session/permissions.ts'
 
@@ -37,6 +39,9 @@ export function AclsPage(): ReactNode {
     queryFn: async () => (await admin.describeAcls({}, READ)).sort((a, b) => (keyOf(a) < keyOf(b) ? -1 : 1)),
   })
   const matches = useFilter()
+  const [user, setUser] = useParameter('user')
+  const applies = (principal: string): boolean =>
+    user === '' || [`User:${user}`, 'User:*'].includes(principal)
   const actions = query.data && (
     <>
       <FilterInput label="Filter principals or resources" />
@@ -48,11 +53,21 @@ export function AclsPage(): ReactNode {
   return (
     <Page title="ACLs" actions={actions}>
       <div className="panel">
+        {user !== '' && (
+          <div className="toolbar">
+            <Name text={`The rules that apply to ${user}`} />
+            <Button size="compact-xs" variant="default" onClick={() => setUser('')}>
+              Show all
+            </Button>
+          </div>
+        )}
         <Loaded query={query}>
           {(acls) => (
             <DataTable
               label="ACLs"
-              rows={acls.filter(({ principal, resourceName }) => matches(principal, resourceName))}
+              rows={acls.filter(
+                ({ principal, resourceName }) => applies(principal) && matches(principal, resourceName),
+              )}
               columns={COLUMNS}
               keyOf={keyOf}
               empty={
@@ -71,8 +86,8 @@ export function AclsPage(): ReactNode {
 function DeleteAcl({ acl }: { readonly acl: Acl }): ReactNode {
   const { admin } = useSession()
   const { principal, permission, operation, resourceType, resourceName, patternType } = acl
-  const run = async (): Promise<string> => {
-    const deleted = await admin.deleteAcls([acl])
+  const run: Run = async (options) => {
+    const deleted = await admin.deleteAcls([acl], options)
     return deleted.length > 0 ? 'Deleted the ACL' : 'The ACL was already deleted'
   }
   return (

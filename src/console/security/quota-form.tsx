@@ -1,10 +1,10 @@
-/** Sets or edits the quota of a user, a client ID, or both. */
+/** Sets or edits the quota of a user, a client ID, or both, and edits that of an address. */
 import { Group, NativeSelect, Text, TextInput } from '@mantine/core'
-import { useInputState } from '@mantine/hooks'
 import { useState, type ReactNode } from 'react'
-import type { QuotaDescription, QuotaEntity } from '../../browser.ts'
+import type { QuotaDescription, QuotaEntity, QuotaLimits, QuotaTarget } from '../../browser.ts'
+import { findNameMistake } from '../../security/typing-mistakes.ts'
 import { useSession } from '../session/session.ts'
-import { ActionForm } from '../ui/action.tsx'
+import { ActionForm, type Run } from '../ui/action.tsx'
 
 /** The user or client ID of a quota: a name, null for the default, or undefined if the quota applies regardless of it. */
 type Part = QuotaEntity['user']
@@ -15,32 +15,48 @@ const SCOPES = [
   { value: 'any', label: 'Any' },
 ]
 
-export function describeEntity({ user, clientId }: QuotaEntity): string {
+const LABELS = {
+  producerByteRate: 'Produced bytes per second',
+  consumerByteRate: 'Consumed bytes per second',
+  requestPercentage: 'Request time in percent of one thread',
+  controllerMutationRate: 'Partitions created or deleted per second',
+  connectionCreationRate: 'New connections per second',
+} satisfies Record<keyof QuotaLimits, string>
+
+/** The limits that such an entity can have. */
+export function limitsOf({ ip }: QuotaTarget): (keyof QuotaLimits)[] {
+  const names = Object.keys(LABELS) as (keyof QuotaLimits)[]
+  return names.filter((name) => (name === 'connectionCreationRate') === (ip !== undefined))
+}
+
+export function describeEntity({ user, clientId, ip }: QuotaTarget): string {
   const describe = (noun: string, part: Part): string[] =>
     part === undefined ? [] : [part === null ? `the default ${noun}` : `${noun} ${part}`]
-  return [...describe('user', user), ...describe('client', clientId)].join(' with ')
+  return [...describe('user', user), ...describe('client', clientId), ...describe('address', ip)].join(
+    ' with ',
+  )
 }
 
 export function QuotaForm({ existing }: { readonly existing?: QuotaDescription }): ReactNode {
   const { admin } = useSession()
   const [user, setUser] = useState<Part>(existing === undefined ? '' : existing.user)
   const [clientId, setClientId] = useState<Part>(existing?.clientId)
-  const [produce, setProduce] = useInputState(String(existing?.producerByteRate ?? ''))
-  const [consume, setConsume] = useInputState(String(existing?.consumerByteRate ?? ''))
-  const [request, setRequest] = useInputState(String(existing?.requestPercentage ?? ''))
-  const run = async (): Promise<string> => {
-    if (user === undefined && clientId === undefined)
+  const entity = { user, clientId, ip: existing?.ip }
+  const [typed, setTyped] = useState<Partial<Record<keyof QuotaLimits, string>>>({})
+  const run: Run = async (options) => {
+    if (describeEntity(entity) === '')
       throw new Error('Cannot set the quota: choose a user, a client ID or both')
-    const limits = Object.entries({
-      producerByteRate: parseLimit(produce),
-      consumerByteRate: parseLimit(consume),
-      requestPercentage: parseLimit(request),
-    })
-    // For a new quota, send only the limits that were entered. The entity may already have other limits, which the form has not shown.
-    const changed = limits.filter(([, limit]) => existing !== undefined || limit !== null)
-    if (changed.length === 0) throw new Error('Cannot set the quota: enter at least one limit')
-    await admin.alterQuotas({ user, clientId }, Object.fromEntries(changed))
-    return `Set the quota of ${describeEntity({ user, clientId })}`
+    const mistake =
+      existing === undefined ? (findNameMistake(user ?? '') ?? findNameMistake(clientId ?? '')) : null
+    if (mistake !== null) throw new Error(`Cannot set the quota: ${mistake}`)
+    // Send only the limits that were edited. The others may differ from what the form shows.
+    const edited = limitsOf(entity)
+      .flatMap((name) => (typed[name] === undefined ? [] : [[name, parseLimit(typed[name])] as const]))
+      .filter(([name, limit]) => limit !== (existing?.[name] ?? null))
+    if (edited.length === 0)
+      throw new Error(`Cannot set the quota: ${existing ? 'change' : 'enter'} at least one limit`)
+    await admin.alterQuotas(entity, Object.fromEntries(edited), options)
+    return `Set the quota of ${describeEntity(entity)}`
   }
   const field = { inputMode: 'decimal', placeholder: 'Not set', autoComplete: 'off' } as const
   return (
@@ -51,14 +67,15 @@ export function QuotaForm({ existing }: { readonly existing?: QuotaDescription }
           <PartInput noun="Client ID" part={clientId} onChange={setClientId} />
         </>
       )}
-      <TextInput {...field} label="Produced bytes per second" value={produce} onChange={setProduce} />
-      <TextInput {...field} label="Consumed bytes per second" value={consume} onChange={setConsume} />
-      <TextInput
-        {...field}
-        label="Request time in percent of one thread"
-        value={request}
-        onChange={setRequest}
-      />
+      {limitsOf(entity).map((name) => (
+        <TextInput
+          {...field}
+          key={name}
+          label={LABELS[name]}
+          value={typed[name] ?? String(existing?.[name] ?? '')}
+          onChange={(event) => setTyped({ ...typed, [name]: event.target.value })}
+        />
+      ))}
       <Text size="sm" c="dimmed">
         Each broker applies the limits separately.
       </Text>

@@ -1,17 +1,17 @@
-/** The quotas of users and client IDs. */
+/** The quotas of users, client IDs and addresses. */
 import { useQuery } from '@tanstack/react-query'
 import { Gauge, Pencil, Plus, Trash2 } from 'lucide-react'
 import type { ReactNode } from 'react'
 import type { QuotaDescription } from '../../browser.ts'
 import { onCluster } from '../session/permissions.ts'
 import { READ, useSession } from '../session/session.ts'
-import { Action, ConfirmForm } from '../ui/action.tsx'
+import { Action, ConfirmForm, type Run } from '../ui/action.tsx'
 import { DataTable, numberColumn, type Column } from '../ui/data-table.tsx'
 import { FilterInput, useFilter } from '../ui/filter-input.tsx'
 import { formatBytes } from '../ui/format.ts'
 import { Empty, Loaded, Page } from '../ui/states.tsx'
 import { Name } from '../ui/text.tsx'
-import { describeEntity, QuotaForm } from './quota-form.tsx'
+import { describeEntity, limitsOf, QuotaForm } from './quota-form.tsx'
 
 const NEEDS = [onCluster('ALTER_CONFIGS')]
 
@@ -27,12 +27,39 @@ const COLUMNS: readonly Column<QuotaDescription>[] = [
     ({ requestPercentage }) => requestPercentage,
     (percent) => (percent === null ? '–' : `${percent}%`),
   ),
-  { title: '', width: '84px', cell: (quota) => <QuotaActions quota={quota} /> },
 ]
+
+/** A column for a rare limit appears only if a quota has it. */
+function columnsOf(quotas: readonly QuotaDescription[]): Column<QuotaDescription>[] {
+  const rare = (
+    title: string,
+    name: 'controllerMutationRate' | 'connectionCreationRate',
+  ): Column<QuotaDescription>[] =>
+    quotas.some((quota) => name in quota)
+      ? [
+          numberColumn(
+            title,
+            (quota) => quota[name] ?? null,
+            (rate) => (rate === null ? '–' : `${rate}/s`),
+          ),
+        ]
+      : []
+  return [
+    ...COLUMNS,
+    ...rare('Mutations', 'controllerMutationRate'),
+    ...(quotas.some(({ ip }) => ip !== undefined) ? [entityColumn('Address', 'ip')] : []),
+    ...rare('Connections', 'connectionCreationRate'),
+    { title: '', width: '84px', cell: (quota) => <QuotaActions quota={quota} /> },
+  ]
+}
 
 export function QuotasPage(): ReactNode {
   const { admin } = useSession()
-  const query = useQuery({ queryKey: ['quotas'], queryFn: () => admin.describeQuotas({}, READ) })
+  const query = useQuery({
+    queryKey: ['quotas'],
+    queryFn: async () =>
+      (await Promise.all([admin.describeQuotas({}, READ), admin.describeIpQuotas(READ)])).flat(),
+  })
   const matches = useFilter()
   const actions = (
     <>
@@ -49,9 +76,9 @@ export function QuotasPage(): ReactNode {
           {(quotas) => (
             <DataTable
               label="Quotas"
-              rows={quotas.filter(({ user, clientId }) => matches(user ?? '', clientId ?? ''))}
-              columns={COLUMNS}
-              keyOf={({ user, clientId }) => JSON.stringify({ user, clientId })}
+              rows={quotas.filter(({ user, clientId, ip }) => matches(user ?? '', clientId ?? '', ip ?? ''))}
+              columns={columnsOf(quotas)}
+              keyOf={({ user, clientId, ip }) => JSON.stringify({ user, clientId, ip })}
               empty={
                 <Empty icon={Gauge} title="No quotas to show">
                   A quota limits the throughput of a user or client ID on each broker.
@@ -67,13 +94,11 @@ export function QuotasPage(): ReactNode {
 
 function QuotaActions({ quota }: { readonly quota: QuotaDescription }): ReactNode {
   const { admin } = useSession()
-  const { user, clientId } = quota
+  const { user, clientId, ip } = quota
   const name = describeEntity(quota)
-  const remove = async (): Promise<string> => {
-    await admin.alterQuotas(
-      { user, clientId },
-      { producerByteRate: null, consumerByteRate: null, requestPercentage: null },
-    )
+  const remove: Run = async (options) => {
+    const limits = Object.fromEntries(limitsOf(quota).map((limit) => [limit, null]))
+    await admin.alterQuotas({ user, clientId, ip }, limits, options)
     return `Deleted the quota of ${name}`
   }
   return (
@@ -90,7 +115,7 @@ function QuotaActions({ quota }: { readonly quota: QuotaDescription }): ReactNod
   )
 }
 
-function entityColumn(title: string, field: 'user' | 'clientId'): Column<QuotaDescription> {
+function entityColumn(title: string, field: 'user' | 'clientId' | 'ip'): Column<QuotaDescription> {
   return {
     title,
     width: 'minmax(140px, 2fr)',

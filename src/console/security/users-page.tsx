@@ -1,4 +1,4 @@
-/** The users that have SCRAM credentials. */
+/** The users that have SCRAM credentials, and those that the brokers' settings name. */
 import { Badge, PasswordInput, TextInput } from '@mantine/core'
 import { useInputState } from '@mantine/hooks'
 import { useQuery } from '@tanstack/react-query'
@@ -7,11 +7,13 @@ import type { ReactNode } from 'react'
 import type { UserDescription } from '../../browser.ts'
 import { READ, useSession } from '../session/session.ts'
 import { hrefOf } from '../route.ts'
-import { Action, ActionForm, ConfirmForm } from '../ui/action.tsx'
+import { Action, ActionForm, ConfirmForm, type Run } from '../ui/action.tsx'
 import { DataTable, nameColumn, type Column } from '../ui/data-table.tsx'
 import { FilterInput, useFilter } from '../ui/filter-input.tsx'
 import { Empty, Loaded, Page } from '../ui/states.tsx'
-import { onCluster } from '../session/permissions.ts'
+import { listConfiguredUsers } from '../../inspection/configured-users.ts'
+import { findNameMistake } from '../../security/typing-mistakes.ts'
+import { onCluster, useMay } from '../session/permissions.ts'
 
 const COLUMNS: readonly Column<UserDescription>[] = [
   nameColumn('User', ({ name }) => name),
@@ -19,19 +21,37 @@ const COLUMNS: readonly Column<UserDescription>[] = [
     title: 'Credentials',
     width: 'minmax(260px, 2fr)',
     cell: ({ credentials }) =>
-      credentials.map(({ mechanism }) => (
-        <Badge key={mechanism} color="gray">
-          {mechanism}
-        </Badge>
-      )),
+      credentials.length === 0 ? (
+        <span className="dimmed">Named in the brokers' settings</span>
+      ) : (
+        credentials.map(({ mechanism }) => (
+          <Badge key={mechanism} color="gray">
+            {mechanism}
+          </Badge>
+        ))
+      ),
   },
-  { title: 'Rights', cell: ({ name }) => <a href={hrefOf(['acls'], { q: `User:${name}` })}>Show ACLs</a> },
-  { title: '', width: '84px', cell: ({ name }) => <UserActions name={name} /> },
+  { title: 'Rights', cell: ({ name }) => <a href={hrefOf(['acls'], { user: name })}>Show ACLs</a> },
+  { title: '', width: '84px', cell: (user) => <UserActions {...user} /> },
 ]
 
 export function UsersPage(): ReactNode {
   const { admin } = useSession()
   const query = useQuery({ queryKey: ['users'], queryFn: () => admin.listUsers(READ) })
+  // It is read once, because each request is audited.
+  const { data: configured = [] } = useQuery({
+    queryKey: ['configured-users'],
+    queryFn: () => listConfiguredUsers(admin, READ),
+    enabled: useMay([onCluster('ALTER')]),
+    staleTime: 'static',
+    refetchInterval: false,
+  })
+  const withConfigured = (users: readonly UserDescription[]): UserDescription[] => [
+    ...configured
+      .filter((name) => !users.some((user) => user.name === name))
+      .map((name) => ({ name, credentials: [] })),
+    ...users,
+  ]
   const matches = useFilter()
   const actions = (
     <>
@@ -48,7 +68,7 @@ export function UsersPage(): ReactNode {
           {(users) => (
             <DataTable
               label="Users"
-              rows={users.filter(({ name }) => matches(name))}
+              rows={withConfigured(users).filter(({ name }) => matches(name))}
               columns={COLUMNS}
               keyOf={({ name }) => name}
               empty={
@@ -64,10 +84,10 @@ export function UsersPage(): ReactNode {
   )
 }
 
-function UserActions({ name }: { readonly name: string }): ReactNode {
+function UserActions({ name, credentials }: UserDescription): ReactNode {
   const { admin } = useSession()
-  const remove = async (): Promise<string> => {
-    await admin.deleteUser(name)
+  const remove: Run = async (options) => {
+    await admin.deleteUser(name, options)
     return `Deleted user ${name}`
   }
   return (
@@ -80,11 +100,13 @@ function UserActions({ name }: { readonly name: string }): ReactNode {
       >
         <PasswordForm existing={name} />
       </Action>
-      <Action needs={[onCluster('ALTER')]} label={`Delete user ${name}`} icon={Trash2} look="icon">
-        <ConfirmForm submit="Delete" run={remove}>
-          The user can no longer sign in. Its ACLs and open connections remain.
-        </ConfirmForm>
-      </Action>
+      {credentials.length > 0 && (
+        <Action needs={[onCluster('ALTER')]} label={`Delete user ${name}`} icon={Trash2} look="icon">
+          <ConfirmForm submit="Delete" run={remove}>
+            The user can no longer sign in, and loses its connections. Its ACLs remain.
+          </ConfirmForm>
+        </Action>
+      )}
     </>
   )
 }
@@ -94,12 +116,17 @@ function PasswordForm({ existing }: { readonly existing?: string }): ReactNode {
   const [name, setName] = useInputState(existing ?? '')
   const [password, setPassword] = useInputState('')
   const isNew = existing === undefined
-  const run = async (): Promise<string> => {
+  const run: Run = async (options) => {
     if (!isSecureContext)
       throw new Error('Cannot hash the password: browsers allow it only over HTTPS or on localhost')
-    if (isNew && (await admin.listUsers()).some((user) => user.name === name))
-      throw new Error(`Cannot create user ${name}: it already exists`)
-    await admin.setUser(name, { password })
+    const mistake = isNew ? findNameMistake(name) : null
+    if (mistake !== null) throw new Error(`Cannot create the user: ${mistake}`)
+    const stored = (await admin.listUsers(options)).map((user) => user.name)
+    const exists = stored.includes(name) || (await listConfiguredUsers(admin, options)).includes(name)
+    if (isNew && exists) throw new Error(`Cannot create user ${name}: it already exists`)
+    if (!isNew && !exists)
+      throw new Error(`Cannot change the password of ${name}: the user was deleted meanwhile`)
+    await admin.setUser(name, { ...options, password })
     return isNew ? `Created user ${name}` : `Changed the password of ${name}`
   }
   return (

@@ -1,6 +1,6 @@
 /**
  * Keeps a sign-in across reloads of one tab. The credentials are encrypted in the tab's session storage, with a non-exportable
- * key in IndexedDB. Closing the tab discards the credentials, and signing out also deletes the key.
+ * key in IndexedDB. Closing the tab discards the credentials, and signing out also deletes the keys of all tabs.
  */
 import type { SaslOptions } from '../../browser.ts'
 
@@ -53,10 +53,23 @@ export function loadSignIn(): Promise<SaslOptions | null> {
 
 export async function forgetSignIn(): Promise<void> {
   await attempt(async () => {
-    const saved = readSaved()
     sessionStorage.removeItem(NAME)
-    if (saved !== null) await withKeys((keys) => keys.delete(saved.expiresAtMs))
+    await withKeys((keys) => keys.clear())
   })
+}
+
+/** Tells every tab of this browser, including this one. A copied tab has the credentials in its own memory. */
+export function signOutAllTabs(): void {
+  const channel = new BroadcastChannel(NAME)
+  channel.postMessage(null)
+  channel.close()
+}
+
+/** @returns A function that ends the watch. */
+export function watchSignOut(onSignOut: () => void): () => void {
+  const channel = new BroadcastChannel(NAME)
+  channel.onmessage = onSignOut
+  return () => channel.close()
 }
 
 function readSaved(): Saved | null {

@@ -12,6 +12,7 @@ import {
 import { LogOut, Moon, Sun } from 'lucide-react'
 import { useRef, type ReactNode } from 'react'
 import { useCluster } from '../session/use-cluster.ts'
+import { useController } from '../cluster/queries.ts'
 import { codeOf } from '../errors.ts'
 import { useSession } from '../session/session.ts'
 import { Name, Status } from '../ui/text.tsx'
@@ -72,6 +73,7 @@ export function Shell({ onSignOut }: Props): ReactNode {
       </aside>
       <main className="content" ref={content} tabIndex={-1}>
         <ConnectionAlert onSignOut={onSignOut} />
+        <ControllerAlert />
         <PageBoundary key={hrefOf(path.slice(0, 2))}>{pageOf(path)}</PageBoundary>
       </main>
     </div>
@@ -100,6 +102,16 @@ function ConnectionAlert({ onSignOut }: Props): ReactNode {
       The console keeps trying; what it shows may be out of date. Check that the broker at {location.host} is
       running, and that a port forward or proxy in front of it passes WebSockets on. Under a name that no
       broker advertises, websocket.hosts must list {location.hostname}.
+    </Alert>
+  )
+}
+
+function ControllerAlert(): ReactNode {
+  const { isSuccess } = useCluster()
+  if (useController() !== 'lost' || !isSuccess) return null
+  return (
+    <Alert color="red" title="No controller is active">
+      The states of brokers, leaders and replicas are those from before it was lost.
     </Alert>
   )
 }

@@ -2,7 +2,7 @@
 import { useQuery } from '@tanstack/react-query'
 import type { ReactNode } from 'react'
 import type { Admin, ListingOptions } from '../../browser.ts'
-import { readGroupPartitions } from '../groups/group-lag.ts'
+import { positionOf, readGroupPartitions } from '../groups/group-lag.ts'
 import { describeEach } from '../session/describe-each.ts'
 import { READ, useSession } from '../session/session.ts'
 import { DataTable, numberColumn, type Column } from '../ui/data-table.tsx'
@@ -18,6 +18,8 @@ interface Row {
   readonly state: string
   /** The number of members that are assigned a partition of the topic. */
   readonly memberCount: number
+  /** The first offset that it has not finished, by partition. */
+  readonly positions: readonly { readonly partition: number; readonly offset: number }[]
   /** The group's lag in each of the topic's partitions. */
   readonly lags: readonly (number | null)[]
 }
@@ -69,7 +71,7 @@ export function ConsumersPanel({ topic }: { readonly topic: string }): ReactNode
   )
 }
 
-async function readConsumers(admin: Admin, topic: string, options: ListingOptions): Promise<Row[]> {
+export async function readConsumers(admin: Admin, topic: string, options: ListingOptions): Promise<Row[]> {
   const listed = await admin.listGroups(options)
   const idsOf = (isQueue: boolean): string[] =>
     listed.filter(({ kind }) => (kind === 'share') === isQueue).map(({ groupId }) => groupId)
@@ -84,21 +86,29 @@ async function readConsumers(admin: Admin, topic: string, options: ListingOption
       ...group,
       isQueue: false,
       isPaused: false,
+      positions: offsets[index]!.filter(isOfTopic).map((one) => ({
+        partition: one.partition,
+        offset: positionOf(one),
+      })),
       lags: offsets[index]!.filter(isOfTopic).map(({ lag }) => lag),
     })),
     ...queues.map((queue) => ({
       ...queue,
       isQueue: true,
       isPaused: queue.settings.paused === true,
+      positions: queue.partitions
+        .filter(isOfTopic)
+        .map(({ partition, startOffset }) => ({ partition, offset: startOffset ?? 0 })),
       lags: queue.partitions.filter(isOfTopic).map(({ depth }) => depth),
     })),
   ]
     .filter(({ lags }) => lags.length > 0)
-    .map(({ groupId, isQueue, isPaused, state, members, lags }) => ({
+    .map(({ groupId, isQueue, isPaused, state, members, positions, lags }) => ({
       groupId,
       isQueue,
       isPaused,
       state,
+      positions,
       lags,
       memberCount: members.filter(({ assignment }) => assignment?.some(isOfTopic) === true).length,
     }))

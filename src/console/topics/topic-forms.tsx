@@ -5,9 +5,10 @@ import { useState, type ReactNode } from 'react'
 import type { TopicDescription } from '../../browser.ts'
 import { useSession } from '../session/session.ts'
 import { navigate } from '../route.ts'
-import { ActionForm, ConfirmForm } from '../ui/action.tsx'
+import { ActionForm, ConfirmForm, type Run } from '../ui/action.tsx'
 import { counted } from '../ui/format.ts'
-import { parseInteger } from '../ui/input.ts'
+import { parseInteger, settingValueOf } from '../ui/input.ts'
+import { checkSameTopic } from '../ui/unchanged.ts'
 import { PairsInput, type Pair } from '../ui/pairs-input.tsx'
 
 interface Props {
@@ -20,15 +21,19 @@ export function CreateTopicForm(): ReactNode {
   const [partitions, setPartitions] = useInputState('')
   const [replicas, setReplicas] = useInputState('')
   const [configs, setConfigs] = useState<readonly Pair[]>([])
-  const run = async (): Promise<string> => {
-    await admin.createTopics([
-      {
-        name,
-        partitions: partitions === '' ? undefined : parseInteger('the number of partitions', partitions, 1),
-        replicationFactor: replicas === '' ? undefined : parseInteger('the replication factor', replicas, 1),
-        configs: Object.fromEntries(configs),
-      },
-    ])
+  const run: Run = async (options) => {
+    await admin.createTopics(
+      [
+        {
+          name,
+          partitions: partitions === '' ? undefined : parseInteger('the number of partitions', partitions, 1),
+          replicationFactor:
+            replicas === '' ? undefined : parseInteger('the replication factor', replicas, 1),
+          configs: Object.fromEntries(configs.map(([key, value]) => [key, settingValueOf(key, value)])),
+        },
+      ],
+      options,
+    )
     navigate('topics', name)
     return `Created topic ${name}`
   }
@@ -56,12 +61,14 @@ export function CreateTopicForm(): ReactNode {
   )
 }
 
-export function AddPartitionsForm({ topic: { name, partitions } }: Props): ReactNode {
+export function AddPartitionsForm({ topic }: Props): ReactNode {
+  const { name, partitions } = topic
   const { admin } = useSession()
   const [text, setText] = useInputState(String(partitions.length + 1))
-  const run = async (): Promise<string> => {
+  const run: Run = async (options) => {
     const count = parseInteger('the number of partitions', text, partitions.length + 1)
-    await admin.createPartitions([{ name, count }])
+    await checkSameTopic(admin, 'add partitions', topic, options)
+    await admin.createPartitions([{ name, count }], options)
     return `Topic ${name} now has ${counted(count, 'partition')}`
   }
   return (
@@ -82,10 +89,12 @@ export function AddPartitionsForm({ topic: { name, partitions } }: Props): React
   )
 }
 
-export function DeleteTopicForm({ topic: { name } }: Props): ReactNode {
+export function DeleteTopicForm({ topic }: Props): ReactNode {
+  const { name } = topic
   const { admin } = useSession()
-  const run = async (): Promise<string> => {
-    await admin.deleteTopics([name])
+  const run: Run = async (options) => {
+    await checkSameTopic(admin, 'delete the topic', topic, options)
+    await admin.deleteTopics([name], options)
     navigate('topics')
     return `Deleted topic ${name}`
   }

@@ -14,7 +14,7 @@ import { READ, useSession } from '../session/session.ts'
 import { hrefOf } from '../route.ts'
 import { Action } from '../ui/action.tsx'
 import { formatBytes, formatCount, sumOf } from '../ui/format.ts'
-import { Loaded, Page } from '../ui/states.tsx'
+import { currentOf, Loaded, Page } from '../ui/states.tsx'
 import { Stat } from '../ui/text.tsx'
 import { ConfigPanel } from '../ui/config-panel.tsx'
 import { AddPartitionsForm, DeleteTopicForm } from './topic-forms.tsx'
@@ -39,7 +39,7 @@ export function TopicPage({ name, tab }: { readonly name: string; readonly tab: 
     retry: (count, error) => isMissing(error) && count < MISSING_RETRIES,
     retryDelay: MISSING_RETRY_MS,
   })
-  const topic = isMissing(query.error) ? undefined : query.data
+  const topic = currentOf(query)
   const actions = topic?.isInternal === false && (
     <>
       <Action needs={[[onTopic('DELETE', name), onCluster('DELETE')]]} label="Delete topic" icon={Trash2}>
@@ -108,7 +108,9 @@ function Topic({ topic, tab }: { readonly topic: TopicDescription; readonly tab:
         </div>
       )}
       {tab === 'consumers' && <ConsumersPanel topic={topic.name} />}
-      {tab === 'settings' && <ConfigPanel resource={{ type: 'topic', name: topic.name }} />}
+      {tab === 'settings' && (
+        <ConfigPanel resource={{ type: 'topic', name: topic.name }} topicId={topic.topicId} />
+      )}
     </>
   )
 }

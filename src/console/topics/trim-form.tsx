@@ -3,15 +3,17 @@ import { Group, NativeSelect, TextInput } from '@mantine/core'
 import { useInputState } from '@mantine/hooks'
 import { useQuery } from '@tanstack/react-query'
 import { useState, type ReactNode } from 'react'
-import type { Admin, TopicDescription } from '../../browser.ts'
+import type { Client, TopicDescription } from '../../browser.ts'
 import { planReset, type PlannedReset, type ResetKind } from '../groups/reset-plan.ts'
 import { PartitionInput } from '../records/partition-input.tsx'
 import { READ, useSession } from '../session/session.ts'
-import { ActionForm } from '../ui/action.tsx'
+import { ActionForm, type Run } from '../ui/action.tsx'
 import { DataTable, numberColumn, type Column } from '../ui/data-table.tsx'
 import { counted, sumOf } from '../ui/format.ts'
 import { timeFieldOf } from '../ui/input.ts'
 import { Empty, Loaded, Panel } from '../ui/states.tsx'
+import { checkSameTopic } from '../ui/unchanged.ts'
+import { TrimReaders } from './trim-readers.tsx'
 import { TrimSpace } from './trim-space.tsx'
 
 const KINDS = [
@@ -31,7 +33,7 @@ const COLUMNS: readonly Column<PlannedReset>[] = [
 ]
 
 export function TrimForm({ topic }: { readonly topic: TopicDescription }): ReactNode {
-  const { admin } = useSession()
+  const { admin, client } = useSession()
   const { name } = topic
   const [partition, setPartition] = useState('')
   const [kind, setKind] = useState<ResetKind>('offset')
@@ -39,15 +41,17 @@ export function TrimForm({ topic }: { readonly topic: TopicDescription }): React
   const [typed, setTyped] = useInputState('')
   const plan = useQuery({
     queryKey: ['trim', name, partition, kind, argument],
-    queryFn: () => planTrim(admin, topic, partition, kind, argument),
+    queryFn: () => planTrim(client, topic, partition, kind, argument),
+    meta: { isPreview: true },
     refetchInterval: false,
     refetchOnWindowFocus: false,
     gcTime: 0,
   })
   const planned = plan.data ?? []
   const trims = planned.map((one) => ({ topic: name, partition: one.partition, before: one.offset }))
-  const run = async (): Promise<string> => {
-    await admin.deleteRecords(trims)
+  const run: Run = async (options) => {
+    await checkSameTopic(admin, 'trim the records', topic, options)
+    await admin.deleteRecords(trims, options)
     return `Deleted ${counted(sumOf(planned.map(deletedCountOf)) ?? 0, 'record')} of ${name}`
   }
   const chooseKind = (chosen: ResetKind): void => {
@@ -88,6 +92,7 @@ export function TrimForm({ topic }: { readonly topic: TopicDescription }): React
               label="Preview"
               rows={rows}
               columns={COLUMNS}
+              firstOnPhone={['Partition', 'Deleted', 'Kept']}
               keyOf={(one) => one.partition}
               maxHeight="260px"
               empty={<Empty title="Nothing to delete" />}
@@ -96,6 +101,7 @@ export function TrimForm({ topic }: { readonly topic: TopicDescription }): React
         </Loaded>
       </Panel>
       <TrimSpace trims={trims} />
+      <TrimReaders topic={name} trims={trims} />
       <TextInput
         label={`This is permanent. Type ${name} to confirm`}
         className="wrapping"
@@ -112,20 +118,27 @@ export function TrimForm({ topic }: { readonly topic: TopicDescription }): React
  * start offset as a committed offset.
  */
 async function planTrim(
-  admin: Admin,
+  client: Client,
   { name, partitions }: TopicDescription,
   chosen: string,
   kind: ResetKind,
   argument: string,
 ): Promise<PlannedReset[]> {
+  const admin = client.admin()
   const wanted = partitions.filter(({ partition }) => chosen === '' || String(partition) === chosen)
   if (wanted.length === 0) throw new Error(`Cannot trim partition ${chosen}: the topic has no such partition`)
+  // Ignore a failure, because the right to delete records does not include reading settings.
+  const [described] = await admin
+    .describeConfigs([{ type: 'topic', name }], { ...READ, keys: ['cleanup.policy'] })
+    .catch(() => [])
+  if (described?.configs[0]?.value?.includes('delete') === false)
+    throw new Error(`Cannot trim ${name}: it is compacted. Set its cleanup.policy to compact,delete first`)
   const ranges = await admin.listOffsetRanges(
     wanted.map(({ partition }) => ({ topic: name, partition })),
     READ,
   )
   const planned = await planReset(
-    admin,
+    client,
     ranges.map((range) => ({ ...range, committed: range.startOffset, lag: null })),
     kind,
     argument,

@@ -2,12 +2,27 @@
 import { Ban } from 'lucide-react'
 import type { ReactNode } from 'react'
 import { useSession } from '../session/session.ts'
-import { Action, ConfirmForm } from '../ui/action.tsx'
+import { Action, ConfirmForm, type Run } from '../ui/action.tsx'
 
-export function AbortAction({ transactionalId }: { readonly transactionalId: string }): ReactNode {
+interface Props {
+  readonly transactionalId: string
+  /** Tells the shown transaction from a later one of its producer. */
+  readonly startTimestamp: number | null
+}
+
+export function AbortAction({ transactionalId, startTimestamp }: Props): ReactNode {
   const { admin } = useSession()
-  const run = async (): Promise<string> => {
-    await admin.fenceProducers([transactionalId])
+  const run: Run = async (options) => {
+    const now = (await admin.describeTransactions([transactionalId], options))[0]!
+    if (now.state !== 'Ongoing' || now.startTimestamp !== startTimestamp) {
+      const end = now.state.endsWith('Commit')
+        ? 'committed'
+        : now.state.endsWith('Abort')
+          ? 'aborted'
+          : 'ended'
+      throw new Error(`Cannot abort the transaction: it had ${end}. Its producer is not fenced`)
+    }
+    await admin.fenceProducers([transactionalId], options)
     return `Fenced ${transactionalId} and aborted its open transaction`
   }
   return (

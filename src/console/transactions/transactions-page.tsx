@@ -41,8 +41,10 @@ const COLUMNS: readonly Column<TransactionDescription>[] = [
   {
     title: '',
     width: '48px',
-    cell: ({ state, transactionalId }) =>
-      state === 'Ongoing' && <AbortAction transactionalId={transactionalId} />,
+    cell: ({ state, transactionalId, startTimestamp }) =>
+      state === 'Ongoing' && (
+        <AbortAction transactionalId={transactionalId} startTimestamp={startTimestamp} />
+      ),
   },
 ]
 

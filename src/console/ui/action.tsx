@@ -2,76 +2,78 @@
  * Every change that the console makes is an `Action`: a button that opens an `ActionForm`. This is the one place that
  * hides it from a read-only console, and from a user without the permissions.
  */
-import { ActionIcon, Button, Group, Modal, Stack, Text, TextInput } from '@mantine/core'
+import { ActionIcon, Alert, Button, Group, Stack, Text, TextInput } from '@mantine/core'
 import { useMutation } from '@tanstack/react-query'
 import type { LucideIcon } from 'lucide-react'
-import { createContext, useContext, useState, type ReactNode } from 'react'
+import { useContext, useEffect, useRef, useState, type MouseEvent, type ReactNode } from 'react'
 import { useMay, type Need } from '../session/permissions.ts'
 import { useSession } from '../session/session.ts'
+import { cancel, DialogControlContext, OpenDialogContext } from './dialog.tsx'
 import { NoticeContext } from './notices.tsx'
 import { visible } from './format.ts'
 import { ErrorAlert } from './states.tsx'
 
 interface ActionProps {
   readonly label: string
+  /** Follows the label in the dialog's title. */
+  readonly detail?: string | null
   readonly icon: LucideIcon
   /** The button's appearance. Use `icon` in table rows. */
   readonly look?: 'primary' | 'default' | 'icon'
   readonly isWide?: boolean
   /** The permissions that the action needs. Without them, the button is hidden. */
   readonly needs: readonly Need[]
-  /** The dialog's content. It is mounted only while the dialog is open, so each use starts with empty fields. */
+  /** The dialog's content. It keeps the props that it had at the click, and each use starts with empty fields. */
   readonly children: ReactNode
 }
 
-const CloseContext = createContext<() => void>(() => undefined)
-
 export function Action({
   label,
+  detail = null,
   icon: Icon,
   look = 'default',
   isWide = false,
   needs,
   children,
 }: ActionProps): ReactNode {
-  const [isOpen, setOpen] = useState(false)
+  const openDialog = useContext(OpenDialogContext)
   const isPermitted = useMay(needs)
   if (useSession().isReadOnly || !isPermitted) return null
   const title = visible(label)
-  const open = (): void => setOpen(true)
-  const close = (): void => setOpen(false)
-  return (
-    <>
-      {look === 'icon' ? (
-        <ActionIcon variant="subtle" color="gray" aria-label={title} title={title} onClick={open}>
-          <Icon size={15} />
-        </ActionIcon>
-      ) : (
-        <Button
-          variant={look === 'primary' ? 'filled' : 'default'}
-          leftSection={<Icon size={15} />}
-          onClick={open}
-        >
-          {title}
-        </Button>
-      )}
-      <Modal
-        opened={isOpen}
-        onClose={close}
-        title={title}
-        size={isWide ? 760 : 480}
-        closeOnClickOutside={false}
-      >
-        <CloseContext value={close}>{children}</CloseContext>
-      </Modal>
-    </>
+  const open = (event: MouseEvent): void => {
+    // A click in a table must not reach its row.
+    event.stopPropagation()
+    openDialog({ title: detail === null ? title : `${title}: ${visible(detail)}`, isWide, children })
+  }
+  return look === 'icon' ? (
+    <ActionIcon
+      variant="subtle"
+      color="gray"
+      aria-label={title}
+      title={title}
+      aria-haspopup="dialog"
+      onClick={open}
+    >
+      <Icon size={15} />
+    </ActionIcon>
+  ) : (
+    <Button
+      variant={look === 'primary' ? 'filled' : 'default'}
+      leftSection={<Icon size={15} />}
+      aria-haspopup="dialog"
+      onClick={open}
+    >
+      {title}
+    </Button>
   )
 }
 
+/** Makes a change, and returns the sentence that confirms it. It passes the options to each call, so that Cancel stops it. */
+export type Run = (options: { readonly signal: AbortSignal }) => Promise<string>
+
 interface FormProps {
   readonly submit: string
-  /** Makes the change, and returns the sentence that confirms it. */
-  readonly run: () => Promise<string>
+  readonly run: Run
   readonly isDestructive?: boolean
   readonly isDisabled?: boolean
   readonly children: ReactNode
@@ -85,34 +87,57 @@ export function ActionForm({
   children,
 }: FormProps): ReactNode {
   const { queries } = useSession()
-  const close = useContext(CloseContext)
+  const dialog = useContext(DialogControlContext)!
   const notify = useContext(NoticeContext)
-  const { mutate, isPending, error } = useMutation({
-    mutationFn: run,
+  /** The attempt that is pending or has succeeded. State would change only at the next render, which a double click precedes. */
+  const attempt = useRef<AbortController>(null)
+  const [wasStopped, setStopped] = useState(false)
+  const { mutate, isPending, isSuccess, error } = useMutation({
+    mutationFn: ({ signal }: AbortController) => run({ signal }),
     onSuccess: (text) => {
       notify({ text })
-      close()
-      void queries.invalidateQueries()
+      dialog.close()
     },
+    onError: () => (attempt.current = null),
+    // A preview stays as it is. After a refusal, a second click would otherwise confirm a new one that nobody has read.
+    onSettled: () =>
+      void queries.invalidateQueries({ predicate: ({ meta }) => meta?.['isPreview'] !== true }),
   })
+  useEffect(() => {
+    dialog.interrupt = () => {
+      if (attempt.current?.signal.aborted !== false) return false
+      attempt.current.abort()
+      setStopped(true)
+      return true
+    }
+    return () => attempt.current?.abort()
+  }, [dialog])
   return (
     <form
       onSubmit={(event) => {
         event.preventDefault()
-        if (!isPending && !isDisabled) mutate()
+        if (attempt.current !== null || isDisabled) return
+        setStopped(false)
+        mutate((attempt.current = new AbortController()))
       }}
     >
       <Stack>
         {children}
-        {error !== null && <ErrorAlert error={error} />}
-        <Group justify="flex-end" gap="xs">
-          <Button variant="default" onClick={close}>
+        {wasStopped && !isSuccess && (
+          <Alert color="yellow">
+            Stopped. If a broker had received the change, it may be made all the same. Check that before you
+            try again.
+          </Alert>
+        )}
+        {error !== null && !wasStopped && <ErrorAlert error={error} />}
+        <Group justify="flex-end" gap="xs" className="dialog-buttons">
+          <Button variant="default" onClick={() => cancel(dialog)}>
             Cancel
           </Button>
           <Button
             type="submit"
             color={isDestructive ? 'red' : 'blue'}
-            loading={isPending}
+            loading={isPending || isSuccess}
             disabled={isDisabled}
           >
             {submit}

@@ -6,10 +6,12 @@ import { Pencil } from 'lucide-react'
 import type { ReactNode } from 'react'
 import type { ConfigEntry, ConfigResource, ConfigSource } from '../../browser.ts'
 import { READ, useSession } from '../session/session.ts'
-import { Action, ActionForm } from './action.tsx'
+import { Action, ActionForm, type Run } from './action.tsx'
 import { DataTable, nameColumn, type Column } from './data-table.tsx'
 import { FilterInput, useFilter } from './filter-input.tsx'
 import { formatBytes, formatDuration } from './format.ts'
+import { settingValueOf } from './input.ts'
+import { checkSameTopic } from './unchanged.ts'
 import { Empty, Loaded } from './states.tsx'
 import { Name } from './text.tsx'
 import { onCluster, onTopic } from '../session/permissions.ts'
@@ -24,11 +26,15 @@ const SOURCES: Readonly<Record<ConfigSource, string>> = {
   other: 'Other',
 }
 
+/** The settings that all brokers must share. Editing one on a broker's page changes the cluster's default. */
+const CLUSTER_WIDE = /^(balancer\.(?!exclude$)|min\.insync\.replicas)/
+
 interface Props {
   readonly resource: ConfigResource
+  readonly topicId?: string | null
 }
 
-export function ConfigPanel({ resource }: Props): ReactNode {
+export function ConfigPanel({ resource, ...topic }: Props): ReactNode {
   const { admin } = useSession()
   const matches = useFilter()
   const query = useQuery({
@@ -56,7 +62,7 @@ export function ConfigPanel({ resource }: Props): ReactNode {
       cell: (entry) =>
         !entry.isReadOnly && (
           <Action needs={[need]} label={`Edit ${entry.name}`} icon={Pencil} look="icon">
-            <EditForm resource={resource} entry={entry} />
+            <EditForm resource={resource} {...topic} entry={entry} />
           </Action>
         ),
     },
@@ -97,18 +103,27 @@ function Value({ entry: { name, value, isSensitive } }: { readonly entry: Config
   )
 }
 
-function EditForm({ resource, entry }: Props & { readonly entry: ConfigEntry }): ReactNode {
+function EditForm({ resource, topicId, entry }: Props & { readonly entry: ConfigEntry }): ReactNode {
   const { admin } = useSession()
   const [value, setValue] = useInputState(entry.value ?? '')
   const [isRemoved, setRemoved] = useInputState(false)
-  const run = async (): Promise<string> => {
-    await admin.alterConfigs([{ ...resource, set: { [entry.name]: isRemoved ? null : value } }])
+  const isClusterWide = resource.type === 'broker' && CLUSTER_WIDE.test(entry.name)
+  const run: Run = async (options) => {
+    if (topicId !== undefined)
+      await checkSameTopic(admin, 'change the setting', { ...resource, topicId }, options)
+    const set = { [entry.name]: isRemoved ? null : settingValueOf(entry.name, value) }
+    await admin.alterConfigs([{ ...resource, ...(isClusterWide && { name: '' }), set }], options)
     return `Changed ${entry.name}`
   }
   return (
-    <ActionForm submit="Save" run={run}>
+    <ActionForm
+      submit="Save"
+      run={run}
+      isDisabled={!isRemoved && !entry.isSensitive && value === (entry.value ?? '')}
+    >
       <Text size="sm" c="dimmed">
         {entry.documentation}
+        {isClusterWide && ' This changes it for all brokers.'}
       </Text>
       <TextInput
         label="Value"
@@ -119,7 +134,7 @@ function EditForm({ resource, entry }: Props & { readonly entry: ConfigEntry }):
         value={value}
         onChange={setValue}
       />
-      {entry.source === resource.type && (
+      {entry.source === (isClusterWide ? 'cluster-default' : resource.type) && (
         <Checkbox label="Remove the override and use the default" checked={isRemoved} onChange={setRemoved} />
       )}
     </ActionForm>

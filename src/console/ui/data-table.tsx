@@ -7,6 +7,7 @@ import { formatCount } from './format.ts'
 import { Name } from './text.tsx'
 
 export interface Column<T> {
+  /** Empty for the last column if it has the row's actions, which then stay in view. */
   readonly title: string
   /** A CSS grid track. Default: an equal share. */
   readonly width?: string
@@ -108,7 +109,12 @@ export function DataTable<T>(props: Props<T>): ReactNode {
               onClick={() => onRowClick?.(row)}
             >
               {columns.map(({ title, isNumeric, cell }) => (
-                <div key={title} role="cell" data-numeric={isNumeric}>
+                <div
+                  key={title}
+                  role="cell"
+                  data-numeric={isNumeric}
+                  data-actions={title === '' || undefined}
+                >
                   {cell(row)}
                 </div>
               ))}
@@ -145,7 +151,9 @@ function Heading<T>({ column: { title, isNumeric, sortBy }, order, onOrder }: He
 }
 
 function withFirst<T>(columns: readonly Column<T>[], titles: readonly string[]): readonly Column<T>[] {
-  return columns.toSorted((a, b) => Number(titles.includes(b.title)) - Number(titles.includes(a.title)))
+  const rankOf = ({ title }: Column<T>): number =>
+    titles.includes(title) ? titles.indexOf(title) : titles.length
+  return columns.toSorted((a, b) => rankOf(a) - rankOf(b))
 }
 
 function sorted<T>(rows: readonly T[], columns: readonly Column<T>[], order: Order | null): readonly T[] {

@@ -98,11 +98,18 @@ export function ErrorAlert({ error }: { readonly error: Error }): ReactNode {
   )
 }
 
-export function Failure({ error }: { readonly error: Error }): ReactNode {
+export function Failure({
+  error,
+  remedy = '',
+}: {
+  readonly error: Error
+  readonly remedy?: string | undefined
+}): ReactNode {
   if (isDenied(error))
     return (
       <Empty icon={Lock} title="Not permitted">
         {messageOf(error)}
+        {remedy && `. ${remedy}`}
       </Empty>
     )
   if (isMissing(error))
@@ -126,18 +133,26 @@ export function Failure({ error }: { readonly error: Error }): ReactNode {
 
 interface LoadedProps<T> {
   readonly query: UseQueryResult<T>
+  /** What a user who is denied the query can do. */
+  readonly remedy?: string
   readonly children: (data: T) => ReactNode
 }
 
+/** The query's data, unless it was deleted or access was revoked. A page's badge and actions must go with its content. */
+export function currentOf<T>({ data, error }: UseQueryResult<T>): T | undefined {
+  return isDenied(error) || isMissing(error) ? undefined : data
+}
+
 /** After a failed refresh the previous data stays, with a warning, unless it was deleted or access was revoked. */
-export function Loaded<T>({ query: { data, error }, children }: LoadedProps<T>): ReactNode {
+export function Loaded<T>({ query: { data, error }, remedy, children }: LoadedProps<T>): ReactNode {
   const isConnected = useCluster().isSuccess
   // Remember the last error, because a query without data clears its error during each new attempt.
   const lastError = useRef(error)
   if (error !== null || data !== undefined) lastError.current = error
   if (data === undefined)
-    return lastError.current === null ? <Loading /> : <Failure error={lastError.current} />
-  if (error !== null && (isDenied(error) || isMissing(error))) return <Failure error={error} />
+    return lastError.current === null ? <Loading /> : <Failure error={lastError.current} remedy={remedy} />
+  if (error !== null && (isDenied(error) || isMissing(error)))
+    return <Failure error={error} remedy={remedy} />
   return (
     <>
       {error !== null && isConnected && (

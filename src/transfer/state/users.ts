@@ -3,6 +3,7 @@
  *
  * Invariant: unless the operator requests it, no password is copied for a user to whom the target's settings grant rights or a login.
  */
+import { listConfiguredUsers } from '../../inspection/configured-users.ts'
 import { pushAll } from '../../base/arrays.ts'
 import { groupBy } from '../../base/group-by.ts'
 import type { AdminOptions } from '../../client/admin/admin-types.ts'
@@ -161,14 +162,7 @@ export async function readProtectedNames(
   attempted = "Cannot list the target's super users",
 ): Promise<Set<string>> {
   if (copySuperUsers === true) return new Set()
-  const { errorCode, errorMessage, configuredUsers } = await requestsOf(client).ask(
-    'ExportCredentials',
-    attempted,
-    options,
-    () => ({ users: [] }),
-  )
-  if (errorCode !== 0) throw brokerError(attempted, errorCode, errorMessage)
-  return new Set(configuredUsers)
+  return new Set(await listConfiguredUsers(client.admin(), options, attempted))
 }
 
 /** Whether a user's credentials accept this password with every mechanism. */

@@ -3,17 +3,24 @@ import { follow, type JobOutcome } from 'millrace/events'
 import { useEffect, useState } from 'react'
 import type { Report } from '../../../lib/reports.ts'
 
-type Outcome = JobOutcome<Report, number> | { state: 'waiting' }
+interface Outcome {
+  readonly state: string
+  readonly progress?: number
+  readonly result?: Report
+  readonly error?: string
+}
 
 interface Props {
   readonly streamUrl: string
   readonly tokenUrl: string
   /** The offset of the job to follow. */
   readonly offset: number
+  /** The job's state when the page was rendered. */
+  readonly initial: Outcome
 }
 
-export function Status({ streamUrl, tokenUrl, offset }: Props) {
-  const [outcome, setOutcome] = useState<Outcome>({ state: 'waiting' })
+export function Status({ streamUrl, tokenUrl, offset, initial }: Props) {
+  const [outcome, setOutcome] = useState(initial)
   const [problem, setProblem] = useState<string | null>(null)
 
   useEffect(() => {
@@ -31,7 +38,8 @@ export function Status({ streamUrl, tokenUrl, offset }: Props) {
         // A replaced job that was running still reports, also after its replacement.
         if ((next.offset ?? followed) < followed) return
         followed = next.offset ?? followed
-        setOutcome(next)
+        // The stream begins with the job's earlier progress.
+        setOutcome((shown) => (shown.state === 'completed' && next.state === 'running' ? shown : next))
         // A failure is not final, because an operator can redrive the dead letter.
         if (next.state === 'completed') stop.abort()
       },
@@ -45,14 +53,14 @@ export function Status({ streamUrl, tokenUrl, offset }: Props) {
   return (
     <>
       <p role="status">
-        {outcome.state === 'waiting' && 'Waiting'}
+        {['waiting', 'delayed'].includes(outcome.state) && 'Waiting'}
         {outcome.state === 'running' && (
           <label>
             Running <progress value={outcome.progress} />
           </label>
         )}
         {outcome.state === 'completed' && `Completed: ${outcome.result?.summary ?? outcome.error}`}
-        {outcome.state === 'failed' && `Failed: ${outcome.error}`}
+        {outcome.state === 'failed' && `Failed: ${outcome.error ?? '…'}`}
         {outcome.state === 'cancelled' && 'Cancelled'}
       </p>
       {problem !== null && <p role="alert">{problem}</p>}

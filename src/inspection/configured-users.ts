@@ -1,0 +1,19 @@
+/** The super users and the logins in a broker's settings, which the list of stored credentials lacks. Needs ALTER on the cluster. */
+import type { AdminOptions } from '../client.ts'
+import { Admin } from '../client/admin/admin.ts'
+import { brokerError } from '../client/client-error.ts'
+
+export async function listConfiguredUsers(
+  admin: Admin,
+  options: AdminOptions,
+  attempted = 'Cannot list the super users',
+): Promise<string[]> {
+  const { errorCode, errorMessage, configuredUsers } = await Admin.requestsOf(admin).ask(
+    'ExportCredentials',
+    attempted,
+    options,
+    () => ({ users: [] }),
+  )
+  if (errorCode !== 0) throw brokerError(attempted, errorCode, errorMessage)
+  return configuredUsers ?? []
+}

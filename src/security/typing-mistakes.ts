@@ -1,0 +1,43 @@
+/**
+ * Finds the ACLs and names that look right and match nothing. Commands and the console refuse to create them. Deleting, copying and
+ * the Kafka API accept them, because they may exist already.
+ */
+import { hostSpellings } from './permissions.ts'
+
+interface TypedAcl {
+  readonly principal: string
+  readonly resourceName: string
+  readonly patternType?: string | undefined
+  readonly host?: string | undefined
+}
+
+/** @returns The cause and what to do, or null. */
+export function findAclMistake({
+  principal,
+  resourceName,
+  patternType,
+  host = '*',
+}: TypedAcl): string | null {
+  const user = /^User:(.+)$/s.exec(principal)?.[1]
+  if (user === undefined || /^user\s*:/i.test(user))
+    return `the principal '${principal}' matches nobody. Write it as User:alice`
+  const isGlob = (name: string): boolean => name.endsWith('*') && name !== '*'
+  if (isGlob(user)) return "'*' is a wildcard only on its own. Name each user"
+  if (isGlob(resourceName) || (resourceName === '*' && patternType === 'PREFIXED'))
+    return "'*' is a wildcard only on its own. For a prefix, omit the '*' and make the pattern prefixed"
+  if (host !== '*' && !isAddress(host))
+    return `the host '${host}' matches no client. Give '*', or one IP address as the broker logs it`
+  return findNameMistake(user) ?? findNameMistake(resourceName)
+}
+
+export function findNameMistake(name: string): string | null {
+  return /^[\s\p{Cf}]|[\s\p{Cf}]$/u.test(name)
+    ? `the name '${name}' begins or ends with a space or an invisible character. Remove it`
+    : null
+}
+
+function isAddress(host: string): boolean {
+  const url = `http://${host.includes(':') ? `[${host}]` : host}`
+  const address = URL.canParse(url) ? new URL(url).hostname.replace(/^\[|\]$/g, '') : ''
+  return /^[\d.]+$|:/.test(address) && hostSpellings(address).includes(host)
+}
