@@ -85,9 +85,6 @@ export async function inspectJob(
   const identity = { ...place, timestamp, name }
   const reports =
     queue.settings.outcomes === true ? await findReports(requests, groupId, identity, options) : NO_REPORTS
-  const limits = [queue.settings, attemptsOf(record?.headers ?? [])].flatMap(
-    ({ deliveryLimit }) => deliveryLimit ?? [],
-  )
   return {
     queue,
     job,
@@ -96,7 +93,7 @@ export async function inspectJob(
     name,
     id: job?.id ?? (record && findHeader(record, DEDUPLICATION_ID_HEADER)),
     priority: priorityOf(queue, topic),
-    deliveryLimit: limits.length === 0 ? null : limits.reduce((a, b) => Math.min(a, b)),
+    deliveryLimit: attemptsOf(record?.headers ?? []).deliveryLimit ?? queue.settings.deliveryLimit ?? null,
     worker: members.find(({ memberId }) => memberId === job?.memberId) ?? null,
     acquiredMs: listed?.acquiredMs ?? null,
     progress: reports.progress,

@@ -107,7 +107,7 @@ export const groupBoundShape = {
     max: 3_600_000,
   }),
   deliveryCountLimitMin: boundConfig('min', 'share.delivery.count.limit', 2, { min: 2, max: 5 }),
-  deliveryCountLimitMax: boundConfig('max', 'share.delivery.count.limit', 10, { min: 5, max: 25 }),
+  deliveryCountLimitMax: boundConfig('max', 'share.delivery.count.limit', 100, { min: 5, max: 100 }),
   recordLocksMaxMin: boundConfig('min', 'share.partition.max.record.locks', 100, { min: 100, max: 2000 }),
   recordLocksMaxMax: boundConfig('max', 'share.partition.max.record.locks', 4000, { min: 2000, max: 10_000 }),
 } as const

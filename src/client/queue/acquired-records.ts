@@ -13,7 +13,7 @@ import { ClientError, codecError, toError } from '../client-error.ts'
 import type { ConsumerRecord } from '../consumer/consumer-options.ts'
 import { FetchedChunk } from '../consumer/fetched-chunk.ts'
 import { bytes } from '../serde.ts'
-import { RecordLease, type SharePartition, type Verdict } from './record-lease.ts'
+import { RecordLease, type SharePartition } from './record-lease.ts'
 
 export type FetchedPartition = ResponseOf<'ShareFetch'>['responses'][number]['partitions'][number]
 
@@ -37,20 +37,19 @@ export async function readAcquired(
   const ranges = fetched.acquiredRecords.toSorted((a, b) => a.firstOffset - b.firstOffset)
   const { records, error } = await decode(partition, fetched.records, ranges, codecs)
   const leases: RecordLease[] = []
-  const addEmpty = (firstOffset: number, lastOffset: number, verdict: Verdict): void => {
+  const addEmpty = (firstOffset: number, lastOffset: number, deliveryCount: number): void => {
     if (firstOffset > lastOffset) return
-    const lease = new RecordLease(partition, firstOffset, lastOffset, null)
-    lease.verdict = verdict
+    const lease = new RecordLease(partition, firstOffset, lastOffset, null, deliveryCount)
+    lease.verdict = error === null ? 'gap' : 'release'
     leases.push(lease)
   }
-  const missing = error === null ? 'gap' : 'release'
   let index = 0
   for (const { firstOffset, lastOffset, deliveryCount } of ranges) {
     let nextOffset = firstOffset
     for (; index < records.length && records[index]!.offset <= lastOffset; index++) {
       const { topic, offset, timestamp, key, value, headers } = records[index]!
       if (offset < firstOffset) continue
-      addEmpty(nextOffset, offset - 1, missing)
+      addEmpty(nextOffset, offset - 1, deliveryCount)
       const record = {
         topic,
         partition: partition.partition,
@@ -64,7 +63,7 @@ export async function readAcquired(
       leases.push(new RecordLease(partition, offset, offset, record))
       nextOffset = offset + 1
     }
-    addEmpty(nextOffset, lastOffset, missing)
+    addEmpty(nextOffset, lastOffset, deliveryCount)
   }
   return { leases, error }
 }

@@ -39,16 +39,28 @@ export class AdaptivePrefetch {
   #countMin = 0
   #round: Round | null = null
   #acquiredMs = -Infinity
-  /** The queue's `adaptivePrefetch` setting, as the last ShareFetch response reported it. */
-  isEnabled = false
+  /** Whether the last response of each fetching share session has allowed prefetching. */
+  readonly #permissions = new Map<object, boolean>()
+  #isEnabled = false
 
   constructor(clock: Clock, returnWaiting: () => void) {
     this.#clock = clock
     this.#returnWaiting = returnWaiting
   }
 
+  /**
+   * Notes what a session's broker allows. One that has a last attempt needs the slots to become free, whatever the others have.
+   *
+   * @param isAllowed - Null if the session does not fetch.
+   */
+  allow(session: object, isAllowed: boolean | null): void {
+    if (isAllowed === null) this.#permissions.delete(session)
+    else this.#permissions.set(session, isAllowed)
+    this.#isEnabled = this.#permissions.size > 0 && ![...this.#permissions.values()].includes(false)
+  }
+
   get count(): number {
-    return this.isEnabled ? Math.max(this.#count, this.#countMin) : 0
+    return this.#isEnabled ? Math.max(this.#count, this.#countMin) : 0
   }
 
   /**
@@ -62,7 +74,7 @@ export class AdaptivePrefetch {
   }
 
   noteAcquired(heldCount: number): void {
-    if (!this.isEnabled) return
+    if (!this.#isEnabled) return
     this.#acquiredMs = this.#clock.monotonicMs()
     if (this.#round === null) this.#startRound(this.#acquiredMs, heldCount)
     else this.#round.nextStartMs ??= this.#acquiredMs

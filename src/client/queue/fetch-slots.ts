@@ -11,7 +11,7 @@
  * - While a fetch may return a suspect, the worker holds no other record, and no other fetch may acquire one.
  * - Sessions get slots in the order in which they began to wait, so a busy broker does not starve the others.
  * - In a queue with priorities, a session gets no slots while another broker has, or may have, a more urgent record.
- * - After a suspect, ready ordinary records go before further suspects, for as long as that suspect took. For example,
+ * - Once suspects have taken `SUSPECTS_MS`, ready ordinary records go before further suspects, for as long as they took. For example,
  *   a suspect that took 10 s gives ordinary records precedence for the next 10 s.
  *
  * The first two invariants do not cover a fetch that has been unanswered for `GRANT_MS`, because a broker that hangs
@@ -44,6 +44,8 @@ const GRANT_MS = 3_000
  */
 const FIRST_PAUSE_MS = 5_000
 const PAUSE_MS_MAX = 3_600_000
+/** How long a worker may take one suspect after another, in ms. Becoming free for a suspect costs it its longest handler's time. */
+const SUSPECTS_MS = 500
 /**
  * The maximum number of fetches in a turn, during which one session gets all slots. Passing the turn to another session
  * costs two writes at the brokers, so a lower value would cost more writes. A higher value would delay records: a
@@ -66,6 +68,8 @@ const SLOW_MARGIN_MS = 5
 export interface SlotHost {
   /** How many more records the worker can take, for its handlers and its prefetch. */
   demand(): number
+  /** How much of the demand is a prefetch that the worker has chosen by itself. */
+  prefetchCount(): number
   /** Whether no handler is running and no record is waiting for one. */
   isIdle(): boolean
   /** How many leases (record locks) the worker holds, including those whose acknowledgement is not confirmed yet. */
@@ -76,6 +80,8 @@ export interface SlotHost {
 
 export interface Grant {
   readonly recordsMax: number
+  /** How many of those records could start at once. */
+  readonly freeSlots: number
   readonly isAlone: boolean
   /** The least urgent priority that the fetch may acquire. */
   readonly urgencyMax: number
@@ -100,6 +106,8 @@ export class FetchSlots {
   #turn: { readonly session: Session; fetchCount: number } | null = null
   #holdsSuspect = false
   #suspectSinceMs = 0
+  /** The time spent on suspects since ordinary records last got precedence, in ms. */
+  #suspectsMs = 0
   /** Until this time, ordinary records take precedence over records that are suspected of crashing workers. On the monotonic clock. */
   #othersUntilMs = 0
   /** The sessions whose brokers may have ordinary (non-suspect) records ready. */
@@ -150,7 +158,9 @@ export class FetchSlots {
   ): Grant | 'unneeded' | null {
     const nowMs = this.#clock.monotonicMs()
     const isEmpty = this.#host.leaseCount() === want.settlingCount
-    if (isEmpty && this.#holdsSuspect) this.#othersUntilMs = nowMs + (nowMs - this.#suspectSinceMs)
+    if (isEmpty && this.#holdsSuspect) this.#suspectsMs += nowMs - this.#suspectSinceMs
+    if (this.#suspectsMs >= SUSPECTS_MS)
+      [this.#othersUntilMs, this.#suspectsMs] = [nowMs + this.#suspectsMs, 0]
     if (isEmpty) this.#holdsSuspect = false
     const prefersOthers = nowMs < this.#othersUntilMs && this.#withOthers.size > 0
     const isIsolating = !prefersOthers && this.#withSuspect.size > 0 && (this.#isPaused(nowMs) || isEmpty)
@@ -185,7 +195,8 @@ export class FetchSlots {
     if (wantsTurn && queuePosition === 0 && !want.isOnlySession) this.#turn ??= { session, fetchCount: 0 }
     if (this.#turn !== null) this.#turn.fetchCount++
     const recordsMax = isAlone || this.#turn !== null ? freeCount : Math.ceil(freeCount / this.#waiting.size)
-    const grant = { recordsMax, isAlone, urgencyMax, endsAtMs: nowMs + GRANT_MS }
+    const freeSlots = Math.max(0, freeCount - this.#host.prefetchCount())
+    const grant = { recordsMax, freeSlots, isAlone, urgencyMax, endsAtMs: nowMs + GRANT_MS }
     this.#grants.set(session, grant)
     this.#waiting.delete(session)
     // While one session has all of the worker's capacity (its turn), the waiting sessions get none. So wake them only if this

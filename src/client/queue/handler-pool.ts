@@ -285,6 +285,7 @@ export class HandlerPool<K, V> {
       return
     }
     this.#cluster.monitor.counters.consumer.records++
+    lease.isStarted = true
     if (overdue !== null) {
       overdue.handlers.add(lease)
       this.#warn(

@@ -10,8 +10,9 @@
  * Invariant: an offset has at most one lease. If the worker acquires a record again, the earlier lease has lost its
  * lock. Its acknowledgement must not be sent, because the broker would apply it to the new delivery.
  */
-import { ACKNOWLEDGE_TYPES, ATTEMPT_USES } from '../../protocol/messages/share-acknowledge.ts'
+import { ACKNOWLEDGE_TYPES, ATTEMPT_USES, type Delivery } from '../../protocol/messages/share-acknowledge.ts'
 import { ClientError } from '../client-error.ts'
+import { LockDoubts } from './lock-doubts.ts'
 import { partitionKey, type RecordLease, type SharePartition, type Verdict } from './record-lease.ts'
 import type { QueueOutcome } from './queue-options.ts'
 
@@ -23,6 +24,8 @@ export interface Acknowledgements {
    * lease may change before the response arrives: its handler may finish while a renewal is in flight.
    */
   readonly entries: readonly { readonly lease: RecordLease; readonly type: Verdict | 'renew' }[]
+  /** The deliveries that the worker has received, if `partition` is a doubt of `LockDoubts`. */
+  readonly received?: readonly Delivery[]
 }
 
 /** When a lock must be renewed and when it expires, on the monotonic clock. */
@@ -41,6 +44,7 @@ export interface AcknowledgementBatch {
   readonly attemptUse?: number
   readonly stackId?: number
   readonly stack?: string
+  readonly deliveryCount?: number
 }
 
 /** The most distinct stack traces that one request carries for a partition. Further records go without one. */
@@ -54,6 +58,7 @@ const OUTCOMES: Readonly<Record<Verdict, QueueOutcome>> = {
 }
 
 export class LeaseTable {
+  readonly doubts = new LockDoubts()
   /** The unsettled leases, by partition key and first offset. */
   readonly #partitions = new Map<string, Map<number, RecordLease>>()
   readonly #onLost: (count: number, cause: Error) => void
@@ -101,6 +106,10 @@ export class LeaseTable {
       const entries = leases.map((lease) => ({ lease, type: lease.verdict ?? ('renew' as const) }))
       due.set(key, { partition: leases[0]!.partition, entries })
     }
+    for (const [key, partition] of this.doubts.due(keys)) {
+      const received = this.doubts.list(key, this.#partitions.get(key)?.values() ?? [])
+      due.set(key, { partition, entries: due.get(key)?.entries ?? [], received })
+    }
     return due
   }
 
@@ -132,7 +141,8 @@ export class LeaseTable {
    * An acknowledged lease counts as lost if its lock has expired by now. After the expiry, another worker may have
    * acquired and completed the record. The broker then reports success without applying this worker's acknowledgement.
    */
-  confirm({ entries }: Acknowledgements, times: LockTimes, nowMs: number): void {
+  confirm({ partition, entries }: Acknowledgements, times: LockTimes, nowMs: number): void {
+    this.doubts.end(partition)
     const overdue: RecordLease[] = []
     for (const { lease, type } of entries) {
       if (type === 'renew') Object.assign(lease, times, { mustSendAlone: false })
@@ -147,7 +157,8 @@ export class LeaseTable {
    * Applies an error response for one partition. After a retriable error, the acknowledgements stay due and are sent
    * again.
    */
-  fail({ entries }: Acknowledgements, error: ClientError): void {
+  fail({ partition, entries }: Acknowledgements, error: ClientError): void {
+    if (!error.retriable) this.doubts.end(partition)
     const leases = entries.map(({ lease }) => lease)
     // The broker has rejected a renewal because the group has `share.renew.acknowledge.enable=false`. No error code
     // identifies that case, only the message. The locks are still valid, so just stop renewing them.
@@ -176,6 +187,7 @@ export class LeaseTable {
   /** Settles all leases as lost, or only those of the partitions in `keys`. */
   loseAll(cause: Error, keys?: ReadonlySet<string>): void {
     this.#lose(this.#leases(keys), cause)
+    this.doubts.clear(keys)
   }
 
   #leases(keys?: ReadonlySet<string>): RecordLease[] {
@@ -189,6 +201,7 @@ export class LeaseTable {
     for (const lease of unsettled) {
       const { isHeld } = lease
       this.#settle(lease, 'unconfirmed')
+      this.doubts.noteLost(lease)
       if (isHeld) lease.abort(cause)
     }
     if (unsettled.length > 0) this.#onLost(unsettled.length, cause)
@@ -220,11 +233,13 @@ export function acknowledgementBatches(due: Acknowledgements | undefined): Ackno
     if (isNewStack) stackIds.set(stack, stackIds.size + 1)
     const stackId = stack === '' ? undefined : stackIds.get(stack)
     const attemptUse = ATTEMPT_USES[lease.attemptUse]
+    const deliveryCount = type === 'release' ? lease.deliveryCount : 0
     const last = batches.at(-1)
     const isSame =
       last?.acknowledgeTypes[0] === ACKNOWLEDGE_TYPES[type] &&
       (last.reason ?? '') === reason &&
       last.stackId === stackId &&
+      (last.deliveryCount ?? 0) === deliveryCount &&
       (last.attemptUse ?? ATTEMPT_USES.counted) === attemptUse &&
       (last.retryAfterMs ?? null) === retryAfterMs
     if (isSame && (last.isUnstarted ?? false) === isUnstarted && last.lastOffset === firstOffset - 1)
@@ -239,6 +254,7 @@ export function acknowledgementBatches(due: Acknowledgements | undefined): Ackno
         ...(retryAfterMs === null ? {} : { retryAfterMs }),
         ...(attemptUse === ATTEMPT_USES.counted ? {} : { attemptUse }),
         ...(stackId === undefined ? {} : { stackId }),
+        ...(deliveryCount === 0 ? {} : { deliveryCount }),
         ...(isNewStack ? { stack } : {}),
       })
   }

@@ -121,6 +121,7 @@ export class QueueWorker<K, V> {
     const demand = (): number => this.#pool.demand
     const slots = new FetchSlots(clock, {
       demand,
+      prefetchCount: () => this.#pool.adaptivePrefetch.count,
       isIdle: () => this.#pool.isIdle,
       leaseCount: () => this.#leases.count,
       wake: this.#wakeSessions,

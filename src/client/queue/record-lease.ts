@@ -29,6 +29,9 @@ export class RecordLease {
   readonly firstOffset: number
   /** The last offset of the lease. It exceeds `firstOffset` only for a range of offsets without readable records. */
   readonly lastOffset: number
+  readonly deliveryCount: number
+  /** Whether a handler has had the record. */
+  isStarted = false
   /** The record; null for a range of offsets without readable records. */
   readonly record: QueueRecord | null
   /**
@@ -76,7 +79,9 @@ export class RecordLease {
     firstOffset: number,
     lastOffset: number,
     record: QueueRecord | null,
+    deliveryCount = record?.deliveryCount ?? 0,
   ) {
+    this.deliveryCount = deliveryCount
     this.partition = partition
     this.firstOffset = firstOffset
     this.lastOffset = lastOffset

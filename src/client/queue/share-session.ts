@@ -16,6 +16,7 @@
 import { Alarm } from '../../base/alarm.ts'
 import { backoffMs } from '../../base/backoff.ts'
 import type { ResponseOf } from '../../protocol/apis.ts'
+import type { Delivery } from '../../protocol/messages/share-acknowledge.ts'
 import {
   BACKLOG_BITS,
   FEATURE_BITS,
@@ -33,6 +34,7 @@ import type { TopicInfo } from '../cluster/topic-info.ts'
 import type { Purpose } from '../cluster/link-pool.ts'
 import { isDenial } from '../cluster/denial.ts'
 import { readAcquired, type FetchedPartition } from './acquired-records.ts'
+import type { AdaptivePrefetch } from './adaptive-prefetch.ts'
 import type { FetchSlots } from './fetch-slots.ts'
 import {
   acknowledgementBatches,
@@ -53,7 +55,7 @@ export interface SessionHost {
   readonly codecs: CodecSet
   readonly leases: LeaseTable
   readonly slots: FetchSlots
-  readonly adaptivePrefetch: { isEnabled: boolean }
+  readonly adaptivePrefetch: Pick<AdaptivePrefetch, 'allow'>
   /** How many records the worker can take now. */
   demand(): number
   /** Until when no request is needed, because enough records are prefetched. On the monotonic clock. */
@@ -87,6 +89,7 @@ interface FetchPlan {
   /** The maximum number of records to acquire; 0 for a probe, which only waits until records are ready. */
   readonly recordsMax: number
   readonly waitMs: number
+  readonly freeSlots?: number
   readonly isAlone?: boolean
   readonly urgencyMax?: number
 }
@@ -134,6 +137,11 @@ const URGENCY_POLL_MS = { min: 150, spread: 100 }
 const FETCH_BYTES_MAX = 8 * 1024 * 1024
 /** A lock is renewed after this fraction of its duration, which leaves time for retries. */
 const RENEWAL_SHARE = 1 / 3
+/**
+ * A fetch counts as lost after this fraction of the lock duration, but no sooner than `minMs`. That leaves time to tell the broker
+ * before the locks expire and use an attempt.
+ */
+const LOST_AFTER = { share: 2 / 3, minMs: 10_000 }
 /** The number of consecutive failures that are not logged. A few are normal during a leader election. */
 const QUIET_FAILURES = 3
 
@@ -213,7 +221,9 @@ export class ShareSession {
   #waitingOn: ReadyLink | null = null
   /** The acknowledgements in the last fetch. */
   #sent: Due = new Map()
-  /** Whether the last fetch that acquired records took longer than their locks last. */
+  /** After how many ms a fetch counts as lost; Infinity if its broker cannot be told of that. */
+  #lostAfterMs = Infinity
+  /** Whether the last fetch that failed or acquired records took that long, or as long as a lock. The link may just be slow. */
   #wasLate = false
   #isNudgeScheduled = false
   #isClosing = false
@@ -297,16 +307,20 @@ export class ShareSession {
       // Wait for the end of the event loop turn, so that all handlers that finish in this turn share one request.
       await new Promise<void>((resolve) => clock.endOfTurn(resolve))
       if (this.#isClosing && this.#leases.count === 0 && this.#connection === null) break
+      const startMs = clock.monotonicMs()
       try {
         this.#sentLeadership = this.#leadership
-        const sending = this.#send(clock.monotonicMs())
+        const sending = this.#send(startMs)
         await (sending ?? new Promise<void>((resolve) => (this.#resume = resolve)))
       } catch (thrown) {
         const error = toError(thrown)
         this.#connection = this.#waitingOn = null
         this.#isProductive = false
+        this.#host.adaptivePrefetch.allow(this, null)
         this.#host.slots.noteSuspects(this)
         this.#host.slots.urgencies.noteFailure(this)
+        this.#wasLate ||= clock.monotonicMs() - startMs >= this.#lostAfterMs
+        if (this.#lostAfterMs < Infinity) this.#leases.doubts.add(this.#registered.values())
         if (isFatal(error)) this.#leases.loseAll(error, this.#ledKeys)
         this.#leases.renewNow(this.#ledKeys)
         this.#acknowledgeNotBeforeMs = this.#backOff(error)
@@ -331,6 +345,7 @@ export class ShareSession {
       return null
     }
     const connection = this.#connection
+    if (connection !== null && this.#lostAfterMs === Infinity) this.#leases.doubts.clear(this.#ledKeys)
     const isFetching = !this.#isClosing && this.#assigned.size > 0
     const isBackingOff = nowMs < this.#fetchNotBeforeMs && !this.#isProductive
     const mayFetch = isFetching && !isBackingOff
@@ -339,12 +354,14 @@ export class ShareSession {
     const { slots } = this.#host
     const plan = connection !== null && mayFetch && this.#fitsFetch(due) ? this.#plan(due, nowMs) : null
     if (plan !== URGENCY_POLL && (plan !== 'queued' || due.size > 0)) slots.withdraw(this)
-    if (!mayFetch) slots.noteSuspects(this)
-    if (!mayFetch) slots.urgencies.noteFailure(this)
+    if (!mayFetch) {
+      this.#host.adaptivePrefetch.allow(this, null)
+      slots.noteSuspects(this)
+      slots.urgencies.noteFailure(this)
+    }
     if (connection === null) {
       if (mayFetch || due.size > 0) return this.#open()
-    } else if (plan !== null && plan !== 'queued')
-      return this.#fetch(connection, this.#assigned, due, plan).finally(() => slots.release(this))
+    } else if (plan !== null && plan !== 'queued') return this.#fetchAssigned(connection, due, plan)
     else if (due.size > 0) return this.#acknowledge(connection, due)
     else if (!isFetching && !this.#leases.hasAny(this.#ledKeys)) return this.#closeSession(connection)
     if (isBackingOff) this.#wakeAlarm.set(this.#fetchNotBeforeMs)
@@ -430,11 +447,27 @@ export class ShareSession {
     this.#expectedAtMs = 0
   }
 
+  #fetchAssigned(connection: ReadyLink, due: Due, plan: FetchPlan): Promise<void> {
+    const assigned = this.#assigned
+    const { fetching } = this.#leases.doubts
+    if (plan.recordsMax > 0) fetching.add(assigned)
+    return this.#fetch(connection, assigned, due, plan).finally(() => {
+      fetching.delete(assigned)
+      this.#host.slots.release(this)
+    })
+  }
+
   async #fetch(
     connection: ReadyLink,
     assigned: ReadonlyMap<string, SharePartition>,
     due: Due,
-    { recordsMax: maxRecords, waitMs: maxWaitMs, isAlone = false, urgencyMax = URGENCY.noneReady }: FetchPlan,
+    {
+      recordsMax: maxRecords,
+      waitMs: maxWaitMs,
+      freeSlots = 0,
+      isAlone = false,
+      urgencyMax = URGENCY.noneReady,
+    }: FetchPlan,
   ): Promise<void> {
     const { cluster, group, memberId, slots } = this.#host
     const forgotten = [...this.#registered].filter(([key]) => !assigned.has(key)).map(([, one]) => one)
@@ -442,6 +475,7 @@ export class ShareSession {
     this.#registered = assigned
     this.#sent = due
     if (this.#yields && maxWaitMs > 0) this.#waitingOn = connection
+    const timeoutMs = Math.min(cluster.config.requestTimeoutMs, this.#wasLate ? Infinity : this.#lostAfterMs)
     const response = await connection.request(
       'ShareFetch',
       {
@@ -452,6 +486,7 @@ export class ShareSession {
         workerState: isAlone ? WORKER_STATES.alone : WORKER_STATES.busy,
         reconnectMs: this.#host.reconnectMs,
         urgencyMax,
+        freeSlots,
         maxWaitMs,
         minBytes: 1,
         maxBytes: FETCH_BYTES_MAX,
@@ -464,13 +499,17 @@ export class ShareSession {
           ([topicId, some]) => ({ topicId, partitions: some.map(({ partition }) => partition) }),
         ),
       },
-      { timeoutMs: cluster.config.requestTimeoutMs + maxWaitMs, expectedMs: maxWaitMs },
+      { timeoutMs: timeoutMs + maxWaitMs, expectedMs: maxWaitMs },
     )
     this.#waitingOn = null
     const attempted = `Cannot fetch records for group '${group}'`
     if (response.errorCode !== 0) throw brokerError(attempted, response.errorCode, response.errorMessage)
     const times = this.#lockTimes(connection, sentMs, response.acquisitionLockTimeoutMs)
     this.#yields = (response.features & FEATURE_BITS.yields) !== 0
+    this.#lostAfterMs =
+      (response.features & FEATURE_BITS.readsReceived) === 0
+        ? Infinity
+        : Math.max(LOST_AFTER.minMs, response.acquisitionLockTimeoutMs * LOST_AFTER.share)
     this.#host.onSettings(settingsOf(response))
     const results = byKey(response.responses)
     let failure = this.#applyResults(due, times, (key) => {
@@ -481,7 +520,8 @@ export class ShareSession {
     })
     // After a stall, the locks may have expired and the jobs been cancelled, so return the records unstarted. Do not if the last
     // fetch was late too, because a slow link would then start nothing. Kafka would count the return as an attempt.
-    const isLate = cluster.ports.clock.monotonicMs() >= sentMs + response.acquisitionLockTimeoutMs
+    const tookMs = cluster.ports.clock.monotonicMs() - sentMs
+    const isLate = tookMs >= response.acquisitionLockTimeoutMs
     const isStale = isLate && !this.#wasLate && response.backlog >= 0
     for (const [key, partition] of assigned) {
       const result = results.get(key)
@@ -495,11 +535,11 @@ export class ShareSession {
     for (const { acquiredRecords } of results.values())
       for (const { firstOffset, lastOffset } of acquiredRecords) acquiredCount += lastOffset - firstOffset + 1
     this.#isProductive = acquiredCount > 0
-    if (this.#isProductive) this.#wasLate = isLate
+    if (this.#isProductive) this.#wasLate = isLate || tookMs >= this.#lostAfterMs
     this.#hasBacklog = this.#isProductive && acquiredCount >= maxRecords
     this.#hasProbes = response.backlog >= 0
     const has = (bit: number): boolean => this.#hasProbes && (response.backlog & bit) !== 0
-    this.#host.adaptivePrefetch.isEnabled = has(BACKLOG_BITS.mayPrefetch)
+    this.#host.adaptivePrefetch.allow(this, has(BACKLOG_BITS.mayPrefetch))
     this.#keyPollAtMs = has(BACKLOG_BITS.awaitsMember)
       ? cluster.ports.clock.monotonicMs() + KEY_POLL_MS
       : null
@@ -550,6 +590,7 @@ export class ShareSession {
   ): ClientError {
     const attempted = `Cannot fetch ${partition.topic}-${partition.partition} for group '${this.#host.group}'`
     const error = brokerError(attempted, result.errorCode, result.errorMessage, partition)
+    this.#leases.doubts.add([partition])
     this.#host.cluster.learnLeader(partition, result.currentLeader, endpoints)
     return error
   }
@@ -715,16 +756,26 @@ function wireTopics(
   due: Due,
 ): {
   topicId: string
-  partitions: { partitionIndex: number; acknowledgementBatches: AcknowledgementBatch[] }[]
+  partitions: {
+    partitionIndex: number
+    acknowledgementBatches: AcknowledgementBatch[]
+    listsReceived: boolean
+    received: readonly Delivery[]
+  }[]
 }[] {
   return Array.from(
     groupBy(partitions, ({ topicId }) => topicId),
     ([topicId, some]) => ({
       topicId,
-      partitions: some.map((one) => ({
-        partitionIndex: one.partition,
-        acknowledgementBatches: acknowledgementBatches(due.get(partitionKey(one))),
-      })),
+      partitions: some.map((one) => {
+        const acknowledgements = due.get(partitionKey(one))
+        return {
+          partitionIndex: one.partition,
+          acknowledgementBatches: acknowledgementBatches(acknowledgements),
+          listsReceived: acknowledgements?.received !== undefined,
+          received: acknowledgements?.received ?? [],
+        }
+      }),
     }),
   )
 }

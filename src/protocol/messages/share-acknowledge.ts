@@ -26,8 +26,12 @@ export const ACKNOWLEDGE_TYPES = { gap: 0, accept: 1, release: 2, reject: 3, ren
  * Values of Millrace's `attemptUse` field. A broker that ignores it still gets a fitting acknowledge type.
  * - `last`, with a reject: the record has reached a delivery limit of its own.
  * - `unused`, with a release: the record is postponed, and this delivery does not count.
+ * - `notLast`, with a release: the record has a delivery limit of its own, and has not reached it.
  */
-export const ATTEMPT_USES = { counted: 0, last: 1, unused: 2 } as const
+export const ATTEMPT_USES = { counted: 0, last: 1, unused: 2, notLast: 3 } as const
+
+/** The highest delivery limit of a queue or a job. */
+export const DELIVERY_LIMIT_MAX = 100
 
 /** The maximum number of characters of a failure reason that the broker keeps. */
 export const REASON_LENGTH_MAX = 1024
@@ -49,8 +53,27 @@ export const acknowledgementBatches = array(
     attemptUse: int8({ tag: OWN_TAG_FIRST + 3, ignorable: true, fallback: 0 }), // Millrace extension: see `ATTEMPT_USES`
     stackId: int16({ tag: OWN_TAG_FIRST + 4, ignorable: true, fallback: 0 }), // Millrace extension: equal in a partition's batches with one stack trace; 0 for none
     stack: string({ tag: OWN_TAG_FIRST + 5, ignorable: true }), // Millrace extension: that stack trace, only in the first of those batches
+    deliveryCount: int16({ tag: OWN_TAG_FIRST + 6, ignorable: true, fallback: 0 }), // Millrace extension: a release applies only to this delivery; 0 for any
   }),
 )
+
+export interface Delivery {
+  readonly firstOffset: number
+  readonly lastOffset: number
+  readonly deliveryCount: number
+}
+
+/**
+ * Millrace's extension of a partition in a request. With `listsReceived`, the member's locks that are not among `received` end before
+ * the acknowledgements are applied, and do not count as deliveries.
+ */
+export const receivedShape = {
+  listsReceived: bool({ tag: OWN_TAG_FIRST, ignorable: true }),
+  received: array(struct({ firstOffset: int64(), lastOffset: int64(), deliveryCount: int16() }), {
+    tag: OWN_TAG_FIRST + 1,
+    ignorable: true,
+  }),
+}
 
 /** Set with NOT_LEADER_OR_FOLLOWER; -1 where the leader is unknown. */
 export const currentLeader = struct({ leaderId: int32(), leaderEpoch: int32() })
@@ -77,7 +100,7 @@ export const ShareAcknowledgeRequest = message(
     topics: array(
       struct({
         topicId: uuid(),
-        partitions: array(struct({ partitionIndex: int32(), acknowledgementBatches })),
+        partitions: array(struct({ partitionIndex: int32(), acknowledgementBatches, ...receivedShape })),
       }),
     ),
     brokerId: int32({ tag: OWN_TAG_FIRST, ignorable: true, fallback: -1 }), // Millrace extension: the session's broker, for forwarding

@@ -19,7 +19,7 @@ import {
   type Infer,
 } from '../schema/fields.ts'
 import { OWN_TAG_FIRST } from '../schema/check.ts'
-import { acknowledgementBatches, currentLeader, nodeEndpoints } from './share-acknowledge.ts'
+import { acknowledgementBatches, currentLeader, nodeEndpoints, receivedShape } from './share-acknowledge.ts'
 
 /** Values of `shareAcquireMode`: whether `maxRecords` may be exceeded to acquire whole batches. */
 export const SHARE_ACQUIRE_MODES = { batchOptimized: 0, recordLimit: 1 } as const
@@ -36,7 +36,7 @@ export const WORKER_STATES = { unknown: 0, busy: 1, alone: 2 } as const
  * - `ready`: more records may be ready.
  * - `suspectWaits`: a suspect record waits for a worker in the `alone` state.
  * - `suspectSent`: the response contains a suspect record.
- * - `mayPrefetch`: the group has `share.adaptive.prefetch.enable`.
+ * - `mayPrefetch`: the group has `share.adaptive.prefetch.enable`, and no last attempt waits for a free slot.
  * - `awaitsMember`: a record waits for another record with the same key, which this member holds.
  * - `delaysRetries`: the broker honours `retryAfterMs`.
  */
@@ -55,6 +55,7 @@ export const BACKLOG_BITS = {
  * - `yields`: a waiting fetch returns as soon as another request arrives on its connection.
  * - `hasSettings`: the response has the queue's settings, among them the bit `storesOutcomes`.
  * - `limitsKeys`: the queue limits how many records of one key are locked at a time.
+ * - `readsReceived`: the broker honours `listsReceived`.
  */
 export const FEATURE_BITS = {
   postpones: 1,
@@ -62,6 +63,7 @@ export const FEATURE_BITS = {
   hasSettings: 4,
   storesOutcomes: 8,
   limitsKeys: 16,
+  readsReceived: 32,
 } as const
 
 /** Special values of Millrace's `urgency` field, which is otherwise the index of a priority. */
@@ -84,7 +86,7 @@ export const ShareFetchRequest = message(
     topics: array(
       struct({
         topicId: uuid(),
-        partitions: array(struct({ partitionIndex: int32(), acknowledgementBatches })),
+        partitions: array(struct({ partitionIndex: int32(), acknowledgementBatches, ...receivedShape })),
       }),
     ),
     forgottenTopicsData: array(struct({ topicId: uuid(), partitions: array(int32()) }), { fallback: [] }),
@@ -96,6 +98,8 @@ export const ShareFetchRequest = message(
     reconnectMs: int32({ tag: OWN_TAG_FIRST + 2, ignorable: true, fallback: 0 }),
     // Millrace extension: the least urgent priority that may be acquired, because another broker has records of that priority.
     urgencyMax: int8({ tag: OWN_TAG_FIRST + 3, ignorable: true, fallback: URGENCY.noneReady }),
+    // Millrace extension: how many records the worker can start at once. A response with a last attempt has no more than that.
+    freeSlots: int32({ tag: OWN_TAG_FIRST + 4, ignorable: true, fallback: 16 }),
   },
 )
 export type ShareFetchRequest = Infer<typeof ShareFetchRequest>

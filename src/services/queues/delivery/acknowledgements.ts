@@ -21,6 +21,7 @@ export interface AcknowledgementBatch {
   readonly attemptUse?: number
   readonly stackId?: number
   readonly stack?: string
+  readonly deliveryCount?: number
 }
 
 export interface Acknowledgement extends OffsetSpan {
@@ -31,6 +32,8 @@ export interface Acknowledgement extends OffsetSpan {
   readonly retryAfterMs: number
   /** See `ATTEMPT_USES`. */
   readonly attemptUse: number
+  /** The delivery that is meant, or 0. A release that is sent again may find its record locked anew for the same member. */
+  readonly deliveryCount: number
 }
 
 export interface ShareFailure {
@@ -68,10 +71,16 @@ export function findBatchFailure(
 
 /** Splits a valid batch into runs of one type, without the offsets below `fromOffset`. */
 export function runsOf(batch: AcknowledgementBatch, fromOffset: number): Acknowledgement[] {
-  const { firstOffset, lastOffset, acknowledgeTypes: types, isUnstarted = false } = batch
+  const { firstOffset, lastOffset, acknowledgeTypes: types, isUnstarted = false, deliveryCount = 0 } = batch
   const reason = batch.reason?.slice(0, REASON_LENGTH_MAX) ?? ''
   const retryAfterMs = Math.min(batch.retryAfterMs ?? -1, RETRY_AFTER_MS_MAX)
-  const details = { reason, isUnstarted, retryAfterMs, attemptUse: batch.attemptUse ?? ATTEMPT_USES.counted }
+  const details = {
+    reason,
+    isUnstarted,
+    retryAfterMs,
+    deliveryCount,
+    attemptUse: batch.attemptUse ?? ATTEMPT_USES.counted,
+  }
   let startOffset = Math.max(firstOffset, fromOffset)
   if (types.length === 1) return [{ startOffset, endOffset: lastOffset + 1, type: types[0]!, ...details }]
   const runs: Acknowledgement[] = []

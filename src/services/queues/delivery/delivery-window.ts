@@ -19,7 +19,11 @@ import { RETRIES_MAX, type PackedRetries } from '../../../queue-model/packed-ret
 import type { OffsetRuns } from '../../../queue-model/offset-runs.ts'
 import type { Clock, Random } from '../../../env/index.ts'
 import type { ShareConfig } from '../../../metadata/config-share.ts'
-import { ACKNOWLEDGE_TYPES, ATTEMPT_USES } from '../../../protocol/messages/share-acknowledge.ts'
+import {
+  ACKNOWLEDGE_TYPES,
+  ATTEMPT_USES,
+  DELIVERY_LIMIT_MAX,
+} from '../../../protocol/messages/share-acknowledge.ts'
 import {
   cannotAcknowledge,
   runsOf,
@@ -105,6 +109,9 @@ const REASONS_MAX = 2048
 const LAST_ERROR_LENGTH_MAX = 256
 /** The longest interval between checks of the wall clock while records are delayed, in ms, so that a clock jump is noticed. */
 const WALL_CHECK_MS = 1000
+
+/** A lost delivery from this one on makes its record a suspect, however high the limit is. */
+const SUSPECT_DELIVERY_MAX = 5
 
 const LOCK_EXPIRED = 'The lock expired before the worker acknowledged the record.'
 const SESSION_ENDED = 'The worker crashed or disconnected while it held the record.'
@@ -773,6 +780,7 @@ export class DeliveryWindow {
     let offset = run.startOffset
     for (const range of this.#ranges.within(run)) {
       if (range.startOffset > offset || range.memberId !== memberId) break
+      if (run.deliveryCount > 0 && run.deliveryCount !== range.deliveryCount) break
       offset = range.endOffset
     }
     if (offset < run.endOffset) return `this member holds no lock on offset ${offset}; it may have expired`
@@ -795,7 +803,7 @@ export class DeliveryWindow {
     else if (type === ACKNOWLEDGE_TYPES.release && isUncounted) this.#takeBack(range)
     else if (type === ACKNOWLEDGE_TYPES.release && isPostponed) this.#postpone(range, retryAfterMs)
     else if (type === ACKNOWLEDGE_TYPES.release)
-      this.#release(range, this.#backoffMs(range), reason, retryAfterMs)
+      this.#release(range, this.#backoffMs(range), reason, retryAfterMs, attemptUse === ATTEMPT_USES.notLast)
     else if (type === ACKNOWLEDGE_TYPES.reject)
       this.#fail(range, attemptUse === ATTEMPT_USES.last ? EXHAUSTED : REJECTED, reason)
     else this.#finish(range)
@@ -810,12 +818,17 @@ export class DeliveryWindow {
 
   /**
    * Delays a record without counting its delivery. No limit ends such a cycle, so the delay is never 0: the record would be
-   * acquired again by the same request, ahead of all newer ones.
+   * acquired again by the same request, ahead of all newer ones. Its handler has ended in good order, so it is no suspect.
    */
   #postpone(range: RecordRange, retryAfterMs: number): void {
     const delayMs = retryAfterMs < 0 ? Math.max(this.#backoffMs(range), UNSTARTED_BACKOFF_MS) : retryAfterMs
     const reason = this.#ranges.all.length < EXACT_BACKOFFS_MAX ? range.reason : ''
-    const available = { ...availableAgain(range), deliveryCount: range.deliveryCount - 1, reason }
+    const available = {
+      ...availableAgain(range),
+      deliveryCount: range.deliveryCount - 1,
+      reason,
+      isSuspect: false,
+    }
     this.#ports.onLockEnded?.(range, 'unused', this.#ports.clock.wallTimeMs() + delayMs)
     if (isReplaced(range)) this.#cancelReplaced(range)
     else this.#retryAfter(available, Math.max(1, delayMs))
@@ -832,19 +845,30 @@ export class DeliveryWindow {
    */
   #lose(range: RecordRange, backoffMs: number, reason: string): void {
     const limit = this.#ports.config().deliveryCountLimit
-    const isSuspect = range.deliveryCount >= Math.min(throttleThreshold(limit), limit - 1)
+    const isSuspect =
+      range.deliveryCount >= Math.min(throttleThreshold(limit), limit - 1, SUSPECT_DELIVERY_MAX)
     this.#ports.onLockEnded?.(range, 'failed')
     this.#release({ ...range, isSuspect }, backoffMs, reason)
   }
 
-  /** @param retryAfterMs - Replaces the backoff, unless it is negative. */
-  #release(range: RecordRange, backoffMs: number, reason: string, retryAfterMs = -1): void {
+  /**
+   * @param retryAfterMs - Replaces the backoff, unless it is negative.
+   * @param hasOwnLimit - Whether the worker applies the record's own delivery limit, which replaces the queue's.
+   */
+  #release(
+    range: RecordRange,
+    backoffMs: number,
+    reason: string,
+    retryAfterMs = -1,
+    hasOwnLimit = false,
+  ): void {
     const { config } = this.#ports
     // Drop the reason when there are many ranges. Ranges with different reasons cannot merge, which matters in a large outage.
     const lastError =
       this.#ranges.all.length < EXACT_BACKOFFS_MAX ? reason.slice(0, LAST_ERROR_LENGTH_MAX) : ''
     const available = { ...availableAgain(range), reason: lastError }
-    if (range.deliveryCount >= config().deliveryCountLimit) this.#fail(range, EXHAUSTED, reason)
+    const limit = hasOwnLimit ? DELIVERY_LIMIT_MAX : config().deliveryCountLimit
+    if (range.deliveryCount >= limit) this.#fail(range, EXHAUSTED, reason)
     else if (isReplaced(range)) this.#cancelReplaced(range)
     else if (retryAfterMs >= 0) this.#retryAfter(available, retryAfterMs)
     else if (backoffMs === 0) this.#set(available)

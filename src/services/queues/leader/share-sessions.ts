@@ -47,6 +47,8 @@ export interface ShareSession {
   readonly isOpen: boolean
   /** Whether the last response told the member that another record is blocked behind a record that it holds. */
   isAwaited?: boolean
+  /** Whether the last fetch for records has met a last attempt. The worker then prefetches nothing, so that its slots become free. */
+  hasMetLastAttempt?: boolean
 }
 
 interface Entry extends ShareSession {

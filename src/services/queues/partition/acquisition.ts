@@ -52,15 +52,15 @@ export interface AcquireRequest {
   readonly takesSuspects: boolean
   /** Whether records that keep failing come in ever smaller sets, as in Kafka. False for Millrace's worker. */
   readonly throttlesRetries: boolean
+  /**
+   * With a last attempt, the acquisition has at most this many records. A crash fails a last attempt for good, so it must not wait
+   * in a worker.
+   */
+  readonly freeSlotCount: number
 }
 
 /** A stored batch is sent if it is at most this many times as large as its locked records. */
 const STORED_SIZE_FACTOR = 1.25
-/**
- * The most records that one fetch of Millrace's worker acquires for their last attempt, where Kafka's throttle would allow one. A
- * crash or a lost response fails them all, even if they have not started.
- */
-const LAST_ATTEMPTS_MAX = 16
 
 export class Acquisition {
   readonly ranges: RecordRange[] = []
@@ -73,7 +73,7 @@ export class Acquisition {
   readonly #attempts: Attempts
   readonly #redrives: ForeignRedrives
   #recordCount = 0
-  #lastAttemptCount = 0
+  #hasMetLastAttempt = false
   #bytes = 0
   /** The scan position: all lower offsets have been considered. */
   #offset = 0
@@ -100,6 +100,11 @@ export class Acquisition {
 
   get recordCount(): number {
     return this.#recordCount
+  }
+
+  /** Whether a last attempt was locked, or was left for want of a free slot. */
+  get hasMetLastAttempt(): boolean {
+    return this.#hasMetLastAttempt
   }
 
   get bytes(): number {
@@ -200,7 +205,7 @@ export class Acquisition {
    * @param fit - Returns how many of `count` consecutive offsets fit in the response.
    */
   #lock(span: OffsetSpan, fit: (startOffset: number, count: number) => number): RecordRange[] {
-    const { memberId, recordsMax, isLimitExact, takesSuspects } = this.#request
+    const { memberId, recordsMax, isLimitExact, takesSuspects, freeSlotCount } = this.#request
     const window = this.#window
     const { deliverable } = window
     const firstIndex = this.ranges.length
@@ -217,18 +222,17 @@ export class Acquisition {
       this.#isThrottled = throttledCount !== Infinity
       if (this.#isThrottled && this.#recordCount > 0) break
       const wantedCount = isLimitExact ? recordsMax - this.#recordCount : Infinity
-      const isLast = this.#isLastAttempt(range)
-      const lastCount = isLast ? LAST_ATTEMPTS_MAX - this.#lastAttemptCount : Infinity
+      this.#hasMetLastAttempt ||= this.#isLastAttempt(range)
+      const slotCount = this.#hasMetLastAttempt ? Math.max(0, freeSlotCount - this.#recordCount) : Infinity
       const count = fit(
         startOffset,
-        Math.min(sizeOf(range), throttledCount, lastCount, wantedCount, window.freeLockCount),
+        Math.min(sizeOf(range), throttledCount, slotCount, wantedCount, window.freeLockCount),
       )
       for (const locked of window.acquire(memberId, range, count)) {
         this.ranges.push(locked)
         this.#recordCount += sizeOf(locked)
-        if (isLast) this.#lastAttemptCount += sizeOf(locked)
       }
-      this.#isThrottled ||= this.#lastAttemptCount >= LAST_ATTEMPTS_MAX
+      this.#isThrottled ||= this.#hasMetLastAttempt && this.#recordCount >= freeSlotCount
       if (this.#isThrottled || count < sizeOf(range)) break
       offset = range.endOffset
     }
@@ -263,10 +267,8 @@ export class Acquisition {
     return this.#isLastAttempt(range) ? 1 : Math.max(1, Math.floor(sizeOf(range) / 2))
   }
 
-  /** Whether the next delivery is the last. As in Kafka, a first or second delivery never counts, so that it is not throttled. */
   #isLastAttempt({ deliveryCount }: RecordRange): boolean {
-    const limit = this.#config.deliveryCountLimit
-    return deliveryCount >= Math.max(throttleThreshold(limit), limit - 1)
+    return deliveryCount + 1 >= this.#config.deliveryCountLimit
   }
 }
 

@@ -11,6 +11,8 @@ import { Alarm } from '../../../base/alarm.ts'
 import { within } from '../../../base/wait.ts'
 import type { AcknowledgementBatch, ShareFailure } from '../delivery/acknowledgements.ts'
 import type { SpanPorts } from '../delivery/delay-spans.ts'
+import { findUnreceived } from '../delivery/unreceived.ts'
+import type { Delivery } from '../../../protocol/messages/share-acknowledge.ts'
 import { DeliveryWindow } from '../delivery/delivery-window.ts'
 import {
   findSpan,
@@ -154,6 +156,8 @@ export class SharePartition {
    * concurrent ones would all read the same batches.
    */
   #lastAcquisition: Promise<unknown> = Promise.resolve()
+  /** The acquisitions whose locks are neither delivered nor cancelled yet. */
+  readonly #unsent = new Set<Acquisition>()
   #bytesPerRecord: number | null = null
   /** Whether the last acquisition reached its limit of reads before it found a record. */
   #hasStoppedEarly = false
@@ -381,13 +385,28 @@ export class SharePartition {
   }
 
   /** Restarts the locks of a committed acquisition. @returns The ranges that may be sent. */
-  deliver({ ranges }: Acquisition): RecordRange[] {
-    return this.#window.confirm(ranges)
+  deliver(acquisition: Acquisition): RecordRange[] {
+    this.#unsent.delete(acquisition)
+    return this.#window.confirm(acquisition.ranges)
   }
 
-  cancel({ ranges }: Acquisition): void {
-    this.#window.cancel(ranges)
+  cancel(acquisition: Acquisition): void {
+    this.#unsent.delete(acquisition)
+    this.#window.cancel(acquisition.ranges)
     this.#changed()
+  }
+
+  /**
+   * Ends the locks that a member never got, without counting their deliveries. A fetch of its earlier session cancels its own, and
+   * would otherwise cancel the next delivery of those records.
+   */
+  takeBackUnreceived(memberId: string, received: readonly Delivery[]): void {
+    const unsent = [...this.#unsent].flatMap(({ ranges }) =>
+      ranges.map((range) => ({ ...range, firstOffset: range.startOffset, lastOffset: range.endOffset - 1 })),
+    )
+    const unreceived = findUnreceived(this.locksOf(memberId), [...received, ...unsent])
+    this.#window.cancel(unreceived)
+    if (unreceived.length > 0) this.#changed()
   }
 
   /** Applies a member's acknowledgements at once. The caller must `commit` before it reports success. */
@@ -637,6 +656,7 @@ export class SharePartition {
     const nowMs = this.#ports.clock.wallTimeMs()
     this.#window.fetchRecordsMax = request.recordsMax
     if (this.#window.expire()) this.#wake()
+    this.#unsent.add(acquisition)
     try {
       if (this.#window.deliverable === null) await this.#readKeys()
       let readCount = 0
@@ -650,6 +670,7 @@ export class SharePartition {
       // If earlier reads acquired records, deliver them and leave the error to the next fetch.
       if (acquisition.recordCount === 0) throw error
     } finally {
+      if (acquisition.recordCount === 0) this.#unsent.delete(acquisition)
       if (acquisition.recordCount === 0 && this.#window.hasChanges) void this.commit()
       this.#followUp()
     }

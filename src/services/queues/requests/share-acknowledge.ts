@@ -10,6 +10,7 @@ import {
 } from '../delivery/acknowledgements.ts'
 import { isValidMemberId } from '../../groups/state/share/share-groups.ts'
 import type { RequestOf, ResponseInputOf } from '../../../protocol/apis.ts'
+import type { Delivery } from '../../../protocol/messages/share-acknowledge.ts'
 import { errorCode, type ErrorName } from '../../../protocol/errors.ts'
 import type { Partition } from '../../../replication/partition.ts'
 import type { Access } from '../../../broker/authorization/authorizer.ts'
@@ -49,6 +50,13 @@ export interface PartitionId {
  */
 export interface Applied extends PartitionId {
   readonly outcome: SharePartition | ShareFailure
+}
+
+/** What a request says about one partition. */
+interface Report {
+  readonly batches: AcknowledgementBatch[]
+  /** Null unless the request lists them. */
+  received: readonly Delivery[] | null
 }
 
 export async function handleShareAcknowledge(
@@ -116,19 +124,20 @@ export function applyAcknowledgements(
   { topics, isRenewAck }: Pick<Request, 'topics' | 'isRenewAck'>,
   includesEmpty: boolean,
 ): Promise<Applied[]> {
-  const named = new Map<string, PartitionId & { readonly batches: AcknowledgementBatch[] }>()
+  const named = new Map<string, PartitionId & Report>()
   for (const { topicId, partitions } of topics) {
-    for (const { partitionIndex: index, acknowledgementBatches } of partitions) {
-      if (acknowledgementBatches.length === 0 && !includesEmpty) continue
+    for (const { partitionIndex: index, acknowledgementBatches, listsReceived, received } of partitions) {
+      if (acknowledgementBatches.length === 0 && !listsReceived && !includesEmpty) continue
       const key = partitionKey(topicId, index)
-      const entry = named.get(key) ?? { topicId, index, batches: [] }
+      const entry = named.get(key) ?? { topicId, index, batches: [], received: null }
+      if (listsReceived) entry.received = received
       for (const batch of acknowledgementBatches) entry.batches.push(batch)
       named.set(key, entry)
     }
   }
-  const applied = Array.from(named.values(), async ({ batches, ...id }) => ({
+  const applied = Array.from(named.values(), async ({ batches, received, ...id }) => ({
     ...id,
-    outcome: findBatchFailure(batches, isRenewAck) ?? (await apply(call, id, batches)),
+    outcome: findBatchFailure(batches, isRenewAck) ?? (await apply(call, id, { batches, received })),
   }))
   return Promise.all(applied)
 }
@@ -171,17 +180,21 @@ export function leaderHint(
 async function apply(
   { services, context, session }: ShareCall,
   id: PartitionId,
-  batches: readonly AcknowledgementBatch[],
+  { batches, received }: Report,
 ): Promise<Applied['outcome']> {
   const { authorizer, clock, shares } = services
   const deadlineMs = clock.monotonicMs() + COORDINATOR_WAIT_MS
   for (;;) {
     const partition = findLedPartition(services, authorizer.accessOf(context, 'ShareAcknowledge'), id)
     if ('error' in partition) return partition
-    if (batches.length === 0) return SUCCESS
+    if (batches.length === 0 && received === null) return SUCCESS
     const loading = shares.load(session.groupId, partition, context)
     const loaded = loading instanceof Promise ? await loading : loading
-    if (loaded instanceof SharePartition) return loaded.acknowledge(session.memberId, batches) ?? loaded
+    if (loaded instanceof SharePartition) {
+      // A later session may have acquired records while this request waited.
+      if (received !== null && session.isOpen) loaded.takeBackUnreceived(session.memberId, received)
+      return loaded.acknowledge(session.memberId, batches) ?? loaded
+    }
     const isFinal = clock.monotonicMs() >= deadlineMs || context.connection.isEnding
     if (loaded.error !== 'COORDINATOR_NOT_AVAILABLE' || isFinal) return loaded
     await sleep(clock, LOAD_RETRY_MS)

@@ -63,6 +63,7 @@ interface Target {
   acquisition: Acquisition | null
   /** Whether this attempt tried the partition and found no record to deliver. */
   isEmpty: boolean
+  hasMetLastAttempt: boolean
   delivered: readonly RecordRange[]
 }
 
@@ -96,13 +97,17 @@ export async function handleShareFetch(
   if (request.workerState === WORKER_STATES.unknown) return response
   const config = shares.configOf(session.groupId)
   const { adaptsPrefetch, deliveryCountLimit, priorities, honorsNotBefore } = config
-  // Disallow prefetching if jobs get only one delivery attempt: a crash would fail every prefetched job.
-  const mayPrefetch = adaptsPrefetch && deliveryCountLimit > 1
+  const backlog = backlogOf(targets, servedTargets(call, targets))
+  session.hasMetLastAttempt =
+    targets.some(({ hasMetLastAttempt }) => hasMetLastAttempt) ||
+    (request.maxRecords === 0 && session.hasMetLastAttempt === true && (backlog & BACKLOG_BITS.ready) !== 0)
+  // With a limit of 1, every attempt is a last one.
+  const mayPrefetch = adaptsPrefetch && deliveryCountLimit > 1 && !session.hasMetLastAttempt
   session.isAwaited = isAwaited(session, targets)
   return {
     ...response,
     backlog:
-      backlogOf(targets, servedTargets(call, targets)) |
+      backlog |
       BACKLOG_BITS.delaysRetries |
       (mayPrefetch ? BACKLOG_BITS.mayPrefetch : 0) |
       (session.isAwaited ? BACKLOG_BITS.awaitsMember : 0),
@@ -111,6 +116,7 @@ export async function handleShareFetch(
     features:
       FEATURE_BITS.hasSettings |
       FEATURE_BITS.postpones |
+      FEATURE_BITS.readsReceived |
       (yields(request, context) ? FEATURE_BITS.yields : 0) |
       (config.storesOutcomes ? FEATURE_BITS.storesOutcomes : 0) |
       (config.ordersByKey ? FEATURE_BITS.limitsKeys : 0),
@@ -259,12 +265,15 @@ async function fetchRecords(
     const hasBudget = request.maxBytes > 0 && bytesMax >= 0
     if (hasBudget) await acquire(call, request, targets, { bytesMax, minBytes })
     onAttempt()
-    await Promise.all(targets.filter(({ acquisition }) => acquisition !== null).map(commitLocks))
+    const locking = targets.filter(({ acquisition }) => acquisition !== null)
+    await Promise.all(locking.map((target) => commitLocks(request, target)))
     const isProbe = hasBudget && request.maxRecords === 0 && request.workerState !== WORKER_STATES.unknown
     const hasNews =
       targets.some(
-        ({ acquisition, failure, wanted }) =>
-          acquisition !== null || (failure !== SUCCESS && failure.error !== wanted.lastError),
+        ({ acquisition, failure, wanted, hasMetLastAttempt }) =>
+          acquisition !== null ||
+          (hasMetLastAttempt && request.workerState !== WORKER_STATES.unknown) ||
+          (failure !== SUCCESS && failure.error !== wanted.lastError),
       ) ||
       (isProbe && servedTargets(call, targets).some(({ source }) => source?.mayHaveRecords === true))
     const canWait = targets.some(({ failure }) => failure === SUCCESS) && isWaiting(call)
@@ -321,6 +330,7 @@ async function loadTargets({ services, context, session }: ShareCall): Promise<T
       failure: isFailed ? each : SUCCESS,
       acquisition: null,
       isEmpty: false,
+      hasMetLastAttempt: false,
       delivered: [],
     }
   })
@@ -360,7 +370,7 @@ async function acquire(
     if (index > request.urgencyMax) return
     // Group the targets again, because an attempt can make a more urgent priority hold back the others.
     const some = targetsByPriority(call, targets)[index] ?? []
-    if ((await acquireInTurn(call, request, some, bytesMax)) > 0) return
+    if (await acquireInTurn(call, request, some, bytesMax)) return
   }
 }
 
@@ -368,36 +378,41 @@ async function acquire(
  * Acquires from the targets in round-robin order. Each request starts at a different partition, so that a busy one does not
  * starve the others.
  *
- * @returns The number of locked records.
+ * @returns Whether a record was locked, or waits for a free slot.
  */
 async function acquireInTurn(
   call: ShareCall,
   request: Request,
   targets: readonly Target[],
   bytesMax: number,
-): Promise<number> {
+): Promise<boolean> {
   const { memberId, epoch } = call.session
+  const isOurs = request.workerState !== WORKER_STATES.unknown
+  const freeSlotCount = isOurs ? request.freeSlots : Infinity
+  let recordsMax = request.maxRecords
   const isLimitExact = request.shareAcquireMode === SHARE_ACQUIRE_MODES.recordLimit
   let recordCount = 0
   let bytes = 0
   for (let step = 0; step < targets.length; step++) {
-    if (recordCount >= request.maxRecords || (bytes > 0 && bytes >= bytesMax) || !isWaiting(call)) break
+    if (recordCount >= recordsMax || (bytes > 0 && bytes >= bytesMax) || !isWaiting(call)) break
     const target = targets[(epoch - 1 + step) % targets.length]!
     if (target.source?.mayHaveRecords !== true || target.failure !== SUCCESS) continue
     await acquireFrom(call, target, {
       memberId,
-      recordsMax: request.maxRecords - recordCount,
+      recordsMax: recordsMax - recordCount,
       isLimitExact,
       bytesMax: bytesMax - bytes,
       atLeastOneBatch: bytes === 0,
       takesSuspects: false,
-      throttlesRetries: request.workerState === WORKER_STATES.unknown,
+      throttlesRetries: !isOurs,
+      freeSlotCount: freeSlotCount - recordCount,
     })
     recordCount += target.acquisition?.recordCount ?? 0
     bytes += target.acquisition?.bytes ?? 0
-    target.isEmpty = target.acquisition === null
+    target.isEmpty = target.acquisition === null && !target.hasMetLastAttempt
+    if (target.hasMetLastAttempt) recordsMax = Math.min(recordsMax, freeSlotCount)
   }
-  return recordCount
+  return recordCount > 0 || recordsMax < request.maxRecords
 }
 
 /**
@@ -426,6 +441,7 @@ async function isolateSuspect(
     atLeastOneBatch: true,
     takesSuspects: true,
     throttlesRetries: false,
+    freeSlotCount: 1,
   }
   for (const target of targets) {
     if (target.source?.hasSuspect !== true || !isWaiting(call)) continue
@@ -439,6 +455,7 @@ async function acquireFrom({ services }: ShareCall, target: Target, request: Acq
   try {
     const acquisition = await target.source!.acquire(request)
     if (acquisition.recordCount > 0) target.acquisition = acquisition
+    target.hasMetLastAttempt = acquisition.hasMetLastAttempt
   } catch (error) {
     target.failure = readFailure(services, error)
   }
@@ -462,9 +479,13 @@ export function readFailure({ logger }: QueueServices, cause: unknown): ShareFai
   return error === 'OFFSET_OUT_OF_RANGE' ? SUCCESS : { error, message: null }
 }
 
-async function commitLocks(target: Target): Promise<void> {
+async function commitLocks({ workerState }: Request, target: Target): Promise<void> {
   const { source, acquisition } = target
-  if (source === null || acquisition === null || (await source.commit()) === 'NONE') return
+  if (source === null || acquisition === null) return
+  const error = await source.commit()
+  if (error === 'NONE') return
+  // The locks may be stored all the same. An error makes Millrace's worker tell the next leader that it never got them.
+  if (workerState !== WORKER_STATES.unknown) target.failure = { error, message: null }
   source.cancel(acquisition)
   target.acquisition = null
 }

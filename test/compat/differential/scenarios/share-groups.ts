@@ -329,7 +329,7 @@ async function configs(s) {
     'share.auto.offset.reset': ['x', 'by_duration:1h', 'by_duration:PT1H', 'earliest'],
     'share.isolation.level': ['x', 'read_committed'],
     'share.record.lock.duration.ms': ['999', '600001', '20000'],
-    'share.delivery.count.limit': ['0', '11', '3'],
+    'share.delivery.count.limit': ['0', '101', '3'],
     'share.partition.max.record.locks': ['99', '4001', '500'],
     'share.renew.acknowledge.enable': ['x', 'false'],
     'share.heartbeat.interval.ms': ['1', '6000'],

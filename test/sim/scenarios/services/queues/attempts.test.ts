@@ -1,0 +1,181 @@
+/** An attempt means that a handler ran: lost responses, last attempts, high limits and suspects. */
+import { describe, expect, it, onTestFinished } from 'vitest'
+import { RetryError, text } from '../../../../../src/index.ts'
+import { simulate } from '../../../../../src/testing.ts'
+
+const NEVER = new Promise(() => undefined)
+const SEEDS = Array.from({ length: Number(process.env['SEEDS'] ?? 8) }, (_, at) => at + 1)
+
+async function start({ brokers = 1, seed = 1, ...queue } = {}) {
+  const world = await simulate({ brokers, seed })
+  onTestFinished(() => world.close())
+  const client = world.client('operator')
+  const admin = client.admin()
+  await world.run(admin.createQueue('q', { partitions: brokers, retryBackoffMs: 0, ...queue }))
+  const describeQueue = async () => (await world.run(admin.describeQueues(['q'])))[0]
+  return {
+    world,
+    client,
+    describeQueue,
+    send(count, prefix = 'job') {
+      const records = Array.from({ length: count }, (_, at) => ({
+        topic: 'q',
+        partition: at % brokers,
+        value: `${prefix} ${at}`,
+      }))
+      return world.run(client.producer().sendAll(records))
+    },
+    work(name, handler, options = {}) {
+      const worker = world.client(name).queue({ group: 'q', topics: ['q'], value: text })
+      void worker.run(handler, { onError: () => undefined, ...options })
+      return worker
+    },
+    async deadLetters() {
+      for (let count = 0; (await describeQueue()).depth > 0; count++) {
+        expect(count, 'seconds until the queue is empty').toBeLessThan(120)
+        await world.clock.advance(1000)
+      }
+      const letters = await world.run(admin.listDeadLetters('q', { limit: 10_000 }))
+      return letters.map(({ value }) => text.deserialize(value))
+    },
+  }
+}
+
+describe('Q17: no attempt is used without a start while the worker lives', () => {
+  it.each([...new Set([...SEEDS, 34])])('through lost responses and restarts: seed %i', async (seed) => {
+    const [brokers, deliveryLimit] = [seed % 2 === 0 ? 3 : 1, 1 + (seed % 3)]
+    const { world, send, work, deadLetters } = await start({ brokers, seed, deliveryLimit })
+    const machine = world.machine('a')
+    const pick = (count) => Math.floor(machine.random() * count)
+    const nodes = Array.from({ length: brokers }, (_, at) => world.broker(at + 1))
+    const names = nodes.map(({ name }) => name)
+    const attempts = new Map()
+    const [running, overlaps] = [new Set(), []]
+    let failsAll = true
+    const handler = async ({ value, deliveryCount }) => {
+      if (running.has(value)) overlaps.push(value)
+      running.add(value)
+      attempts.set(value, [...(attempts.get(value) ?? []), deliveryCount])
+      await machine.clock.sleep(pick(50) === 0 ? 700 : pick(8))
+      running.delete(value)
+      if (failsAll || pick(2) === 0) throw new Error('down')
+    }
+    for (const name of ['a', 'b']) await world.run(work(name, handler).ready())
+    const rounds = 10
+    for (let round = 0; round < rounds; round++) {
+      const node = nodes[pick(brokers)]
+      await send(60, `round ${round}`)
+      await world.clock.advance(pick(10))
+      failsAll = round % 2 === 0
+      const fault = pick(5)
+      if (fault === 0) await world.run(node.stop())
+      else if (fault === 1) node.kill()
+      else {
+        world.cut(names, ['a', 'b'])
+        await world.clock.advance(1 + pick(100))
+        world.reset(names, ['a', 'b'])
+        world.heal()
+      }
+      if (fault < 2) await world.run(node.restart())
+      await world.run(world.untilWhole())
+    }
+    const letters = await deadLetters()
+    expect(attempts.size).toBe(60 * rounds)
+    expect([...attempts].filter(([, counts]) => counts.some((count, at) => count !== at + 1))).toEqual([])
+    expect(letters.filter((value) => attempts.get(value).length < deliveryLimit)).toEqual([])
+    expect(overlaps).toEqual([])
+  })
+
+  it('when a response vanishes on a connection that stays open', async () => {
+    const { world, send, work, deadLetters } = await start({ deliveryLimit: 1 })
+    let count = 0
+    await world.run(work('a', () => count++).ready())
+    world.cut([world.broker(1).name], ['a'])
+    await send(5)
+    await world.clock.advance(21_000)
+    world.heal()
+    await world.clock.advance(1)
+    expect(await deadLetters()).toEqual([])
+    expect(count).toBe(5)
+  })
+})
+
+describe("Q18: a queue's last attempts", () => {
+  it.each([
+    { brokers: 1, deliveryLimit: 2 },
+    { brokers: 1, deliveryLimit: 4 },
+    { brokers: 3, deliveryLimit: 3 },
+  ])('go only to free slots: %j', async (options) => {
+    const { world, send, work, deadLetters } = await start(options)
+    await send(3000)
+    const started = new Set()
+    const handler = ({ value, deliveryCount }) => {
+      if (deliveryCount < options.deliveryLimit) throw new Error('down')
+      if (started.size === 1000) return NEVER
+      started.add(value)
+    }
+    work('a', handler, { reconnectGraceMs: 0 })
+    await world.run(() => started.size === 1000)
+    world.machine('a').kill()
+    work('b', () => undefined)
+    expect((await deadLetters()).filter((value) => !started.has(value)).length).toBeLessThanOrEqual(8)
+  })
+
+  it.each([1, 3])('fill all slots of a worker that would prefetch, on %i brokers', async (brokers) => {
+    const { world, send, work } = await start({ brokers, deliveryLimit: 3, retryBackoffMs: 300 })
+    const { clock } = world.machine('a')
+    let [runningCount, runningMax] = [0, 0]
+    await send(40, 'failing')
+    const handler = async ({ value, deliveryCount }) => {
+      if (value.startsWith('job')) return clock.sleep(20)
+      if (deliveryCount < 3) throw new Error('down')
+      runningMax = Math.max(runningMax, ++runningCount)
+      await clock.sleep(2000)
+      runningCount--
+    }
+    work('a', handler, { concurrency: 20 })
+    await send(3000)
+    await world.run(() => runningMax === 20, { limitMs: 5000 })
+    expect(runningCount).toBe(20)
+  })
+})
+
+describe('a queue with 100 attempts', () => {
+  it('gives them all', async () => {
+    const { send, work, deadLetters } = await start({ deliveryLimit: 100 })
+    await send(1)
+    let count = 0
+    work('a', () => Promise.reject(new Error(`attempt ${++count}`)))
+    expect(await deadLetters()).toHaveLength(1)
+    expect(count).toBe(100)
+  })
+
+  it('isolates a job after its fifth crash', async () => {
+    const { world, send, work, describeQueue } = await start({ deliveryLimit: 100 })
+    await send(4)
+    const heldCounts = []
+    for (let crash = 0; crash < 6; crash++) {
+      work(`worker-${crash}`, () => NEVER, { reconnectGraceMs: 0 })
+      await world.clock.advance(1000)
+      heldCounts.push((await describeQueue()).inFlight)
+      world.machine(`worker-${crash}`).kill()
+    }
+    expect(heldCounts).toEqual([4, 4, 4, 4, 4, 1])
+  })
+})
+
+it('a postponement clears the suspicion of a job', async () => {
+  const { world, send, work, describeQueue } = await start({ deliveryLimit: 2 })
+  await send(4)
+  work('a', () => NEVER, { reconnectGraceMs: 0 })
+  await world.clock.advance(1000)
+  world.machine('a').kill()
+  const polled = new Set()
+  work('b', ({ value }) => {
+    if (polled.has(value)) return NEVER
+    polled.add(value)
+    throw new RetryError('not ready', { afterMs: 500, usesAttempt: false })
+  })
+  await world.clock.advance(3000)
+  expect((await describeQueue()).inFlight).toBe(4)
+})
