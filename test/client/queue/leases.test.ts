@@ -69,7 +69,7 @@ describe('LeaseTable', () => {
     const first = acquire([0])
     const second = acquire([0], first.table)
     first.leases[0].finish('reject')
-    expect([first.leases[0].signal.aborted, second.due(), first.table.count]).toEqual([true, undefined, 1])
+    expect([first.leases[0].signal.aborted, second.due().entries, first.table.count]).toEqual([true, [], 1])
   })
 })
 

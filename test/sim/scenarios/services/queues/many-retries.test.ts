@@ -6,7 +6,7 @@ import { Admin } from '../../../../../src/client/admin/admin.ts'
 import { readGroupPositions } from '../../../../../src/client/backup/read-group-positions.ts'
 import { ReadyLink } from '../../../../../src/client/cluster/broker-link.ts'
 import { findQueueNotes } from '../../../../../src/health/queue-findings.ts'
-import { RetryError } from '../../../../../src/index.ts'
+import { ClientError, RetryError } from '../../../../../src/index.ts'
 import { inspectJob } from '../../../../../src/inspection/inspect-job.ts'
 import { clampPosition, fingerprintOf, isSamePosition } from '../../../../../src/transfer/queue-state.ts'
 import { packRetries } from '../../../../support/pack-retries.ts'
@@ -196,7 +196,7 @@ it('retries that are due for their last attempt need few fetches, and so do not 
   expect(new Set(startedMs).size).toBeLessThan(45)
 }, 120_000)
 
-it('a lost response exhausts only a few of the jobs that are due for their last attempt', async () => {
+it('a lost response exhausts none of the jobs that are due for their last attempt', async () => {
   const world = await QueueWorld.start({ queue: { deliveryLimit: 3 } })
   await world.send(Array.from({ length: 400 }, (_, index) => (index % 2 === 0 ? 'down' : 'up')))
   const queue = world.client.queue({ group: 'q', topics: ['q'] })
@@ -215,7 +215,7 @@ it('a lost response exhausts only a few of the jobs that are due for their last 
     const response = await request.call(this, api, ...rest)
     if (api !== 'ShareFetch' || !response.responses[0]?.partitions[0].acquiredRecords.length) return response
     spy.mockRestore()
-    return { ...response, responses: [] }
+    throw new ClientError('CLIENT_TIMED_OUT', 'The response is lost', { retriable: true })
   })
-  expect(await world.work(5000, { concurrency: 128 })).toHaveLength(200 - 16)
+  expect(await world.work(5000, { concurrency: 128 })).toHaveLength(200)
 })
