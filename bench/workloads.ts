@@ -13,6 +13,7 @@ import { gateway } from './workloads/gateway.ts'
 import { groups } from './workloads/groups.ts'
 import { handlers } from './workloads/handlers.ts'
 import { namedJobs } from './workloads/named-jobs.ts'
+import { busyKey } from './workloads/busy-key.ts'
 import { retries } from './workloads/retries.ts'
 import { jobs } from './workloads/jobs.ts'
 import { jobSpeeds } from './workloads/job-speeds.ts'
@@ -39,6 +40,7 @@ export const workloads: readonly Workload[] = [
   handlers,
   namedJobs,
   retries,
+  busyKey,
   mirror,
   gateway,
   resumingPages,

@@ -25,6 +25,8 @@ export interface ConfigureOptions extends ConnectOptions {
   readonly outcomes?: boolean
   readonly delays?: boolean
   readonly orderByKey?: boolean
+  /** False for `--no-key-concurrency`. */
+  readonly keyConcurrency?: number | false
   readonly adaptivePrefetch?: boolean
   /** False for `--no-rate-limit`. */
   readonly rateLimit?: number | false
@@ -46,6 +48,7 @@ export const SETTING_COLUMNS: readonly Column<Partial<QueueSettings>>[] = (
     ['delays', 'Delays'],
     ['deadLetterTopic', 'Dead-letter topic'],
     ['orderByKey', 'Order by key'],
+    ['keyConcurrency', 'Key concurrency'],
     ['adaptivePrefetch', 'Adaptive prefetch'],
     ['paused', 'Paused'],
     ['rateLimit', 'Rate limit'],
@@ -57,7 +60,9 @@ export const SETTING_COLUMNS: readonly Column<Partial<QueueSettings>>[] = (
   name,
   title,
   value: (settings) =>
-    settings[name] === '' || (name === 'rateLimit' && settings[name] === 0) ? null : (settings[name] ?? null),
+    settings[name] === '' || ((name === 'rateLimit' || name === 'keyConcurrency') && settings[name] === 0)
+      ? null
+      : (settings[name] ?? null),
   ...(name.endsWith('Ms') ? { unit: 'ms' } : {}),
 }))
 
@@ -170,6 +175,12 @@ export function addSettingOptions(command: Command): void {
     .option('--no-delays', 'ignore that header')
     .option('--order-by-key', 'run the jobs of a key one at a time, in order')
     .option('--no-order-by-key', 'run jobs in any order')
+    .option(
+      '--key-concurrency <count>',
+      'run at most this many jobs of a key at once, in any order',
+      (text) => parseWhole(text, 0, 2 ** 31 - 1),
+    )
+    .option('--no-key-concurrency', 'run any number of jobs of a key at once')
     .option('--adaptive-prefetch', 'let workers fetch ahead while jobs are very short')
     .option('--no-adaptive-prefetch', 'fetch ahead only with the prefetch option')
     .option('--rate-limit <count>', 'deliveries in each interval, over all workers', (text) =>
@@ -196,6 +207,7 @@ export function settingsChangeOf(options: ConfigureOptions): QueueSettingsChange
     outcomes: options.outcomes,
     delays: options.delays,
     orderByKey: options.orderByKey,
+    keyConcurrency: options.keyConcurrency === false ? null : options.keyConcurrency,
     adaptivePrefetch: options.adaptivePrefetch,
     rateLimit: options.rateLimit === false ? null : options.rateLimit,
     rateLimitIntervalMs: options.rateLimitInterval,

@@ -263,6 +263,7 @@ const OWN_CONFIGS: ReadonlySet<string> = new Set([
   'share.retry.backoff.max.ms',
   'share.not.before.enable',
   'share.key.order.enable',
+  'share.key.concurrency',
   'share.adaptive.prefetch.enable',
   'share.paused',
   'share.priorities',

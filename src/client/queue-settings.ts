@@ -30,6 +30,8 @@ export interface QueueSettings {
   readonly delays: boolean
   /** Whether the jobs of one key run one at a time, in order. Default false. */
   readonly orderByKey?: boolean
+  /** The most jobs of one key that run at once, on all workers together, in any order. It excludes `orderByKey`. Default 0: no limit. */
+  readonly keyConcurrency?: number
   /** Whether workers without `prefetch` acquire up to 128 jobs ahead while their handlers take only milliseconds. Default false. */
   readonly adaptivePrefetch?: boolean
   /** Whether no worker gets new jobs. Default false. */
@@ -64,6 +66,7 @@ const TYPES: Readonly<Record<keyof QueueSettings, SettingType>> = {
   retryJitterPercent: 'number',
   delays: 'boolean',
   orderByKey: 'boolean',
+  keyConcurrency: 'number',
   adaptivePrefetch: 'boolean',
   paused: 'boolean',
   rateLimit: 'number',
@@ -88,6 +91,11 @@ export function groupConfigsOf(change: QueueSettingsChange): Record<string, stri
     const value = change[name]
     if (value !== undefined) configs[QUEUE_CONFIGS[name]] = value === null ? null : configValue(name, value)
   }
+  if (change.orderByKey === true && (change.keyConcurrency ?? 0) > 0)
+    throw new ClientError(
+      'CLIENT_BAD_ARGUMENT',
+      'Cannot use keyConcurrency together with orderByKey: order already runs one job of a key at a time. Choose one of them',
+    )
   return configs
 }
 

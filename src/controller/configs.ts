@@ -68,7 +68,12 @@ import { changesIn, isAvailable } from './elections.ts'
 import { checkRemoteConfigs } from './remote-configs.ts'
 import { isTieredTopic } from './remote-logs.ts'
 import { MIN_INSYNC_REPLICAS, MIN_ISR_ORIGIN } from '../base/safe-replication.ts'
-import { DURABLE_DEFAULTS_LEVEL, isVersionFinalized } from '../metadata/features.ts'
+import {
+  DURABLE_DEFAULTS_LEVEL,
+  isVersionFinalized,
+  KEY_CONCURRENCY_LEVEL,
+  type FinalizedFeatures,
+} from '../metadata/features.ts'
 import { minIsrOriginOf } from '../metadata/replication-defaults.ts'
 
 type IncrementalRequest = RequestOf<'IncrementalAlterConfigs'>
@@ -460,7 +465,25 @@ function checkGroup(before: ConfigEntries, after: ConfigEntries, { image, settin
       'INVALID_CONFIG',
       `Cannot set ${name} to ${quote(topic)}: it must start with ${quote(prefix)}`,
     )
+  checkKeyConcurrency(after, image)
   checkGroupConstraints(after, settings.staticEntries, settings.cluster)
+}
+
+function checkKeyConcurrency(configs: ConfigEntries, image: FinalizedFeatures): void {
+  const { keyConcurrency, ordersByKey } = shareConfigShape
+  const text = configs.get(keyConcurrency.name)
+  if (text === undefined) return
+  const attempted = `Cannot use keyConcurrency (${keyConcurrency.name})`
+  if (!isVersionFinalized(image, KEY_CONCURRENCY_LEVEL))
+    throw new Rejection(
+      'INVALID_CONFIG',
+      `${attempted}: it needs feature level ${KEY_CONCURRENCY_LEVEL}. Upgrade all brokers, and finalize the upgrade`,
+    )
+  if (Number(text) > 0 && ordersByKey.parse(configs.get(ordersByKey.name)?.trim() ?? '') === true)
+    throw new Rejection(
+      'INVALID_CONFIG',
+      `${attempted} together with orderByKey (${ordersByKey.name}): order already runs one job of a key at a time. Turn one of them off, with configureQueue or \`millrace queue configure\``,
+    )
 }
 
 function changesBetween(

@@ -193,6 +193,8 @@ function findObstacles(queue: QueueDescription, job: Job, line: readonly Job[], 
   if (urgentCount > 0) obstacles.push(`${countJobs(urgentCount)} of a higher priority`)
   if (settings.orderByKey === true && job.key !== null && !isLineKnown)
     obstacles.push('any earlier job with the same key')
+  if ((settings.keyConcurrency ?? 0) > 0 && job.key !== null && !isNamed)
+    obstacles.push(`its turn under the limit of ${countJobs(settings.keyConcurrency!)} of a key at once`)
   if ((own?.inFlight ?? 0) >= (settings.inFlightMax ?? Infinity))
     obstacles.push(`the limit of ${countJobs(settings.inFlightMax!)} in flight in its partition`)
   if ((settings.rateLimit ?? 0) > 0)

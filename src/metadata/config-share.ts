@@ -113,6 +113,13 @@ export const shareConfigShape = {
     fallback: 'false',
     documentation: 'Whether the records of one key are delivered one at a time, in order.',
   }),
+  keyConcurrency: intConfig({
+    name: 'share.key.concurrency',
+    min: 0,
+    fallback: '0',
+    documentation:
+      'Records of one key that may be locked at a time, in any order. 0 is no limit. It excludes share.key.order.enable.',
+  }),
   adaptsPrefetch: booleanConfig({
     name: 'share.adaptive.prefetch.enable',
     fallback: 'false',

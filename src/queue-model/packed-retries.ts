@@ -16,9 +16,9 @@ import type { OffsetSpan } from './offset-runs.ts'
 
 export interface Retry {
   readonly offset: number
-  /** Wall clock. */
+  /** Wall clock, where it is stored. */
   readonly dueMs: number
-  /** 0 only with `isMoved`, for a record that was postponed in its first attempt. */
+  /** 0 only with `isMoved`, for a record that was postponed in its first attempt, or has waited for its key before it. */
   readonly deliveryCount: number
   readonly isSuspect: boolean
   readonly isMoved: boolean
@@ -26,6 +26,8 @@ export interface Retry {
 
 /** The most packed retries of a share partition. At 14 bytes each, they fit in the uncommitted bytes of a coordinator. */
 export const RETRIES_MAX = 1_150_000
+/** The most records of one `PACKED` range in an update. Before feature level 10, it has one. */
+export const PACKED_RUN_MAX = 10_000
 /** A change decodes and encodes one page, so pages are small. */
 const PAGE_COUNT = { min: 32, max: 128 }
 /** The estimated memory of a retry, with its share of a page. */
@@ -125,6 +127,25 @@ export class PackedRetries {
       }
     }
     return found
+  }
+
+  /** The `countMax` retries that are due first, among those that are due by `dueMs`. They are in offset order. */
+  findEarliest(countMax: number, dueMs: number): Retry[] {
+    const byTime = (a: { dueMs: number }, b: { dueMs: number }): number => a.dueMs - b.dueMs
+    let found: Retry[] = []
+    let latestMs = dueMs
+    for (const page of this.#pages.filter((each) => each.dueMs <= dueMs).sort(byTime)) {
+      if (found.length >= countMax && page.dueMs >= latestMs) break
+      const wasFull = found.length >= countMax
+      for (const retry of page.retries ?? decode(page)) if (retry.dueMs <= latestMs) found.push(retry)
+      if (found.length < (wasFull ? 2 : 1) * countMax) continue
+      found = found.sort(byTime).slice(0, countMax)
+      latestMs = found.at(-1)!.dueMs
+    }
+    return found
+      .sort(byTime)
+      .slice(0, countMax)
+      .sort((a, b) => a.offset - b.offset)
   }
 
   countWithin({ startOffset, endOffset }: OffsetSpan): number {

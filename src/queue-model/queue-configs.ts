@@ -13,6 +13,7 @@ export const QUEUE_CONFIGS = {
   retryJitterPercent: 'share.retry.jitter.percent',
   delays: 'share.not.before.enable',
   orderByKey: 'share.key.order.enable',
+  keyConcurrency: 'share.key.concurrency',
   adaptivePrefetch: 'share.adaptive.prefetch.enable',
   paused: 'share.paused',
   rateLimit: 'share.rate.limit.records',
@@ -23,7 +24,13 @@ export const QUEUE_CONFIGS = {
 } as const
 
 /** The settings that a handle never turns off by itself, because jobs would overlap, run early or be dropped. */
-export const SAFETY_SETTINGS = ['orderByKey', 'delays', 'deadLetterTopic'] as const
+export const SAFETY_SETTINGS = ['orderByKey', 'keyConcurrency', 'delays', 'deadLetterTopic'] as const
+
+/** Whether a queue with these group configs restricts the jobs of a key, so that a key must keep to one partition. */
+export function restrictsKeys(configs: ReadonlyMap<string, string | null>): boolean {
+  const isOrdered = configs.get(QUEUE_CONFIGS.orderByKey)?.trim().toLowerCase() === 'true'
+  return isOrdered || Number(configs.get(QUEUE_CONFIGS.keyConcurrency)) > 0
+}
 
 export const ID_WINDOW = 'deduplication.window.ms'
 export const RETAINING_GROUPS = 'retention.share.groups'

@@ -31,7 +31,7 @@ export const RecordState = {
    * offset that delivery has not reached yet. Such a range may lie beyond `nextOffset`.
    */
   CANCELLED: 7,
-  /** In retry backoff, and kept among the packed retries. `dueMs` is on the wall clock.  */
+  /** Waits for a retry or for its key, and is kept among the packed retries. */
   PACKED: 8,
 } as const
 
@@ -63,8 +63,8 @@ export interface RecordRange extends OffsetSpan {
   /** The holder of the lock; empty unless acquired. */
   readonly memberId: string
   /**
-   * The end of a delay or a lock. A not-before time is on the wall clock. A lock and a backoff are on the leader's monotonic clock,
-   * but a stored backoff is on the wall clock.
+   * The end of a delay or a lock. Stored times and not-before times are on the wall clock. On the leader, a lock is on the monotonic
+   * clock and a retry on the steady clock, and an available record that has waited keeps the time at which it became due.
    */
   readonly dueMs: number
   /** Whether the record may have crashed its workers. A member that holds such a record gets no other record. */
@@ -72,7 +72,7 @@ export interface RecordRange extends OffsetSpan {
   /** Why the last delivery failed; empty if that is unknown. */
   readonly reason: string
   /**
-   * For a delayed range: whether an operator or the worker chose the retry time. `dueMs` is then on the wall clock, and may
+   * For a delayed range: whether an operator or the worker chose the retry time. `dueMs` may then
    * exceed the backoff. For a locked range, see `isReplaced`. With a delivery count of 0, see `hasStarted`.
    */
   readonly isMoved: boolean
@@ -149,7 +149,8 @@ export class RecordRanges {
   /** The number of records of each kind, indexed by `kindOf`. */
   #counts = [0, 0, 0, 0, 0, 0, 0]
   #suspectCount = 0
-  #mergedBackoffCount = 0
+  #dueCount = 0
+  #dueRangeCount = 0
   #reasonsLength = 0
   #availableRangeCount = 0
 
@@ -218,9 +219,13 @@ export class RecordRanges {
     return this.#suspectCount
   }
 
-  /** Records in retry backoff that are not the first of their range, and so take no memory. */
-  get mergedBackoffCount(): number {
-    return this.#mergedBackoffCount
+  /** The records for which `isDue` holds, and their ranges. */
+  get dueCount(): number {
+    return this.#dueCount
+  }
+
+  get dueRangeCount(): number {
+    return this.#dueRangeCount
   }
 
   get availableRangeCount(): number {
@@ -236,7 +241,8 @@ export class RecordRanges {
     copy.#ranges = [...this.#ranges]
     copy.#counts = [...this.#counts]
     copy.#suspectCount = this.#suspectCount
-    copy.#mergedBackoffCount = this.#mergedBackoffCount
+    copy.#dueCount = this.#dueCount
+    copy.#dueRangeCount = this.#dueRangeCount
     copy.#reasonsLength = this.#reasonsLength
     copy.#availableRangeCount = this.#availableRangeCount
     return copy
@@ -351,7 +357,10 @@ export class RecordRanges {
     this.#counts[kindOf(range)]! += count
     if (range.state === RecordState.AVAILABLE) this.#availableRangeCount += Math.sign(count)
     if (range.isSuspect) this.#suspectCount += count
-    if (isBackoff(range)) this.#mergedBackoffCount += count - Math.sign(count)
+    if (isDue(range)) {
+      this.#dueCount += count
+      this.#dueRangeCount += Math.sign(count)
+    }
     this.#reasonsLength += Math.sign(count) * range.reason.length
   }
 }
@@ -377,6 +386,11 @@ export function kindOf({ state, isSuspect }: RecordRange): number {
   return isSuspect && state === RecordState.AVAILABLE ? SUSPECT : state
 }
 
+/** Whether the range is available after it has waited, and is no suspect. Only a leader can tell. */
+export function isDue({ state, dueMs, isSuspect }: RecordRange): boolean {
+  return state === RecordState.AVAILABLE && dueMs > 0 && !isSuspect
+}
+
 /** Whether the range is delayed for a retry. A delay before the first delivery is a not-before time instead. */
 export function isBackoff(range: RecordRange): boolean {
   return range.state === RecordState.DELAYED && hasStarted(range)
@@ -392,6 +406,13 @@ export function hasStarted({
 
 export function rangeOfRetry({ offset, deliveryCount, dueMs, isSuspect, isMoved }: Retry): RecordRange {
   return { ...plainRange(spanOf(offset), RecordState.PACKED, deliveryCount), dueMs, isSuspect, isMoved }
+}
+
+/** Joins neighbours of ascending ranges that have the same state. */
+export function joinRanges(ranges: readonly RecordRange[]): RecordRange[] {
+  const joined: RecordRange[] = []
+  for (const range of ranges) append(joined, range)
+  return joined
 }
 
 function retriesIn({

@@ -7,7 +7,7 @@
  */
 import type { Clock } from '../../env/index.ts'
 import { configsOf, GROUP_RESOURCE, type ClusterImage } from '../../metadata/cluster-image.ts'
-import { shareConfigShape } from '../../metadata/config-share.ts'
+import { restrictsKeys } from '../../queue-model/queue-configs.ts'
 import type { TopicConfig } from '../../metadata/topic-config.ts'
 import { PLACEMENT_REFUSED, type MisplacedKey, type Placement } from '../../records/append-conditions.ts'
 import type { Partition } from '../../replication/partition.ts'
@@ -47,7 +47,7 @@ export class KeyPlacement {
   /** Returns the parameters for checking the partition of each key, or undefined if no feature of the topic depends on it. */
   of({ topicId, index }: Partition, config: TopicConfig): Placement | undefined {
     if (config.keyPlacement === 'ignore') return undefined
-    const coversAllKeys = config.keyPlacement === 'refuse' || this.#hasOrderedQueue(config)
+    const coversAllKeys = config.keyPlacement === 'refuse' || this.#hasKeyedQueue(config)
     if (!coversAllKeys && config.deduplicationWindowMs === 0) return undefined
     const partitionCount = this.#parts.image().topicsById.get(topicId)?.partitions.length ?? 0
     return partitionCount > Math.max(1, index)
@@ -85,10 +85,9 @@ export class KeyPlacement {
     })
   }
 
-  #hasOrderedQueue({ retentionShareGroups }: TopicConfig): boolean {
-    return retentionShareGroups.some((name) => {
-      const entries = configsOf(this.#parts.image(), { type: GROUP_RESOURCE, name })
-      return entries.get(shareConfigShape.ordersByKey.name)?.trim().toLowerCase() === 'true'
-    })
+  #hasKeyedQueue({ retentionShareGroups }: TopicConfig): boolean {
+    return retentionShareGroups.some((name) =>
+      restrictsKeys(configsOf(this.#parts.image(), { type: GROUP_RESOURCE, name })),
+    )
   }
 }

@@ -28,7 +28,7 @@ export interface JobCounts {
   readonly expired?: number
   /** Cancelled so far. */
   readonly cancelled?: number
-  /** Waiting behind another job of their key, with `orderByKey`. */
+  /** Waiting behind another job of their key, with `orderByKey` or `keyConcurrency`. */
   readonly blocked?: number
 }
 

@@ -41,7 +41,9 @@ export function RunNowForm({ groupId, job }: Props): ReactNode {
     (await admin.runJobNow(groupId, job)) ? `Job ${placeText(job)} is due now` : finished(job)
   return (
     <ActionForm submit="Run the job now" run={run}>
-      <Text size="sm">This ends the delay. A pause, a rate limit and the order of its key still apply.</Text>
+      <Text size="sm">
+        This ends the delay. A pause, a rate limit and the order or limit of its key still apply.
+      </Text>
     </ActionForm>
   )
 }

@@ -69,6 +69,33 @@ export function RateLimitForm({ queue: { groupId, settings } }: Props): ReactNod
   )
 }
 
+export function KeyLimitForm({ queue: { groupId, settings } }: Props): ReactNode {
+  const { admin } = useSession()
+  const [count, setCount] = useInputState(settings.keyConcurrency ? String(settings.keyConcurrency) : '')
+  const run = async (): Promise<string> => {
+    const keyConcurrency = count === '' ? null : parseInteger('the limit', count, 1)
+    await admin.configureQueue(groupId, { keyConcurrency })
+    return keyConcurrency === null
+      ? `Removed the key limit of queue ${groupId}`
+      : `Limited each key of queue ${groupId} to ${keyConcurrency} at once`
+  }
+  return (
+    <ActionForm submit="Save the limit" run={run}>
+      <Text size="sm">
+        The limit counts the running jobs of one key on all workers. They run in any order.
+      </Text>
+      <TextInput
+        label="Jobs of a key at once"
+        placeholder="No limit"
+        inputMode="numeric"
+        data-autofocus
+        value={count}
+        onChange={setCount}
+      />
+    </ActionForm>
+  )
+}
+
 export function intervalText(intervalMs: number): string {
   return INTERVALS[intervalMs] ?? `${intervalMs} ms`
 }

@@ -1,7 +1,7 @@
 /** One queue: its depth over time, jobs, dead letters, partitions and workers. */
 import { useDebouncedValue } from '@mantine/hooks'
 import { useQuery } from '@tanstack/react-query'
-import { Gauge, Pause, Play, Redo2, Trash2 } from 'lucide-react'
+import { Gauge, KeyRound, Pause, Play, Redo2, Trash2 } from 'lucide-react'
 import type { ReactNode } from 'react'
 import type { QueueDescription, QueuePartition } from '../../browser.ts'
 import { partitionKey } from '../groups/group-lag.ts'
@@ -35,7 +35,7 @@ import {
 import { DeadLettersPanel } from './dead-letters-panel.tsx'
 import { discardNeeds, redriveNeeds } from './dead-letter-needs.ts'
 import { JobsPanel } from './jobs-panel.tsx'
-import { intervalText, PauseForm, RateLimitForm } from './queue-forms.tsx'
+import { intervalText, KeyLimitForm, PauseForm, RateLimitForm } from './queue-forms.tsx'
 import { NotesAlert } from '../cluster/findings-alert.tsx'
 
 interface QueueView {
@@ -98,6 +98,11 @@ export function QueuePage({ groupId }: { readonly groupId: string }): ReactNode 
       <Action needs={[onGroup('ALTER_CONFIGS', groupId)]} label="Rate limit" icon={Gauge}>
         <RateLimitForm queue={queue} />
       </Action>
+      {queue.settings.keyConcurrency !== undefined && queue.settings.orderByKey !== true && (
+        <Action needs={[onGroup('ALTER_CONFIGS', groupId)]} label="Key limit" icon={KeyRound}>
+          <KeyLimitForm queue={queue} />
+        </Action>
+      )}
     </>
   )
   const actions = deadLetterTopic !== '' && (
@@ -135,7 +140,11 @@ export function QueuePage({ groupId }: { readonly groupId: string }): ReactNode 
 
 function Details({ queue, depths, history }: QueueView): ReactNode {
   const { activity } = queue
-  const { rateLimit = 0, rateLimitIntervalMs = 1000 } = queue.settings
+  const { rateLimit = 0, rateLimitIntervalMs = 1000, keyConcurrency = 0 } = queue.settings
+  const limits = [
+    ...(rateLimit > 0 ? [`${formatCount(rateLimit)} jobs per ${intervalText(rateLimitIntervalMs)}`] : []),
+    ...(keyConcurrency > 0 ? [`${formatCount(keyConcurrency)} per key`] : []),
+  ]
   const [text] = useDebouncedValue(useParameter('q')[0].trim(), TYPING_PAUSE_MS)
   const problem = findDeadLetterFailures([queue])[0]?.message ?? null
   return (
@@ -144,14 +153,7 @@ function Details({ queue, depths, history }: QueueView): ReactNode {
         <Stat label="Depth" detail="Unfinished">
           {formatCount(queue.depth)}
         </Stat>
-        <Stat
-          label="In flight"
-          detail={
-            rateLimit === 0
-              ? 'With workers'
-              : `Limit: ${formatCount(rateLimit)} jobs per ${intervalText(rateLimitIntervalMs)}`
-          }
-        >
+        <Stat label="In flight" detail={limits.length === 0 ? 'With workers' : `Limit: ${limits.join(', ')}`}>
           {formatCount(queue.inFlight)}
         </Stat>
         <Stat label="Delayed" detail="Not due yet">

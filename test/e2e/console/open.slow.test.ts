@@ -402,8 +402,12 @@ skipUnless(program)('the console on an open cluster', () => {
     await limit.getByLabel('Per').selectOption('minute')
     await submit(limit, 'Save the limit')
     expect(await settings()).toMatchObject({ paused: true, rateLimit: 30, rateLimitIntervalMs: 60_000 })
+    const keyLimit = await openAction(page, 'Key limit')
+    await keyLimit.getByLabel('Jobs of a key at once').fill('4')
+    await submit(keyLimit, 'Save the limit')
+    await page.getByText('Limit: 30 jobs per minute, 4 per key').waitFor()
     await submit(await openAction(page, 'Resume'), 'Resume the queue')
-    expect(await settings()).toMatchObject({ paused: false })
+    expect(await settings()).toMatchObject({ paused: false, keyConcurrency: 4 })
 
     await producer.send({ topic: 'reminders', value: 'call' }, { id: 'call-17' })
     await page.getByRole('radiogroup').getByText('All').click()

@@ -20,7 +20,7 @@ export const INVARIANTS: readonly string[] = [
   ...numbered('A', 1, 6),
   ...numbered('B', 1, 8),
   ...numbered('CP', 1, 3),
-  ...numbered('Q', 1, 14), // docs/development/share-design.md
+  ...numbered('Q', 1, 16), // docs/development/share-design.md
   ...['S1', 'S2', 'S3', 'S4', 'S6', 'S7', 'S8', 'S9', 'S10', 'S11'],
 ]
 

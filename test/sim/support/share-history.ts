@@ -1,4 +1,4 @@
-/** What the members of a share group saw, and the invariants Q1 to Q9 of docs/development/share-design.md over it. Times are the simulator's. */
+/** What the members of a share group saw, and the invariants Q1 to Q9 and Q16 of docs/development/share-design.md over it. Times are the simulator's. */
 
 export interface Delivery {
   readonly partition: number
@@ -33,6 +33,8 @@ export interface ShareHistory {
   /** A broker that shuts down closes its sessions, which ends their locks before the members know. */
   readonly shutdowns: readonly (readonly [startMs: number, endMs: number])[]
   readonly deliveryCountLimit: number
+  /** The limit for each key, or 0 if keys are in order. */
+  readonly keyConcurrency?: number
   /** It was trimmed, or the group has no dead-letter topic. Then the counts must show its loss. */
   readonly mayBeLost: (record: StoredRecord) => boolean
   /** By partition, at the end. */
@@ -58,9 +60,10 @@ export function findViolations(history: ShareHistory): string[] {
     return { ...record, name, deliveries: byRecord.get(name) ?? [], copy: copies.get(name) }
   })
   const violations = jobs.flatMap((job) =>
-    [...check(history, job, job.deliveries, job.copy), ...checkOrder(history, job, jobs)].map(
-      ([invariant, text]) => `${invariant}: record ${job.name} ${text}`,
-    ),
+    [
+      ...check(history, job, job.deliveries, job.copy),
+      ...(history.keyConcurrency ? checkLimit : checkOrder)(history, job, jobs),
+    ].map(([invariant, text]) => `${invariant}: record ${job.name} ${text}`),
   )
   return [...violations, ...checkCounts(history, jobs)]
 }
@@ -82,6 +85,18 @@ function* checkCounts({ counts, cancellations }: ShareHistory, jobs) {
     const confirmedCount = attempts.filter(({ confirmedMs }) => confirmedMs < Infinity).length
     if (cancelledCount < confirmedCount || cancelledCount > attempts.length)
       yield `Q8: partition ${index} counts ${cancelledCount} cancellations, and confirmed ${confirmedCount}`
+  }
+}
+
+function* checkLimit({ shutdowns, keyConcurrency }: ShareHistory, job, jobs) {
+  if (job.key === null) return
+  const locks = jobs
+    .filter(({ key, partition }) => key === job.key && partition === job.partition)
+    .flatMap(({ deliveries }) => deliveries)
+    .filter((one) => !shutdowns.some(([from, to]) => from < one.lockedUntilMs && one.requestedMs < to))
+  for (const { receivedMs } of job.deliveries) {
+    const live = locks.filter((one) => one.receivedMs <= receivedMs && receivedMs < one.lockedUntilMs)
+    if (live.length > keyConcurrency) yield ['Q16', `was one of ${live.length} locks of its key`]
   }
 }
 

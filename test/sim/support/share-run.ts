@@ -35,13 +35,18 @@ const BOUNDS = { timeoutMs: 500, messageBytesMax: 2 ** 27, sendHighWaterBytes: 2
 /** Errors after which an acknowledgement has certainly had no effect. */
 const REJECTED = /^(INVALID_|SHARE_SESSION)/
 
-/** @returns The violated invariants, and counts that show what the run exercised. @param hasJobs - With keys in order, cancellations, a trim, and at times no dead-letter topic. */
-export async function runShareGroup(seed: number, hasJobs = false) {
+/**
+ * @param hasJobs - With keys, cancellations, a trim, and at times no dead-letter topic.
+ * @param keyConcurrency - The limit for each key; 0 puts keys in order.
+ * @returns The violated invariants, and counts that show what the run exercised.
+ */
+export async function runShareGroup(seed: number, hasJobs = false, keyConcurrency = 0) {
   const random = new Prng(seed, 'share run')
   const drops = hasJobs && seed % 2 === 0
   const configs = {
     ...(drops ? {} : DEAD_LETTERS),
-    ...(hasJobs ? { 'share.key.order.enable': 'true' } : {}),
+    ...(hasJobs && keyConcurrency === 0 ? { 'share.key.order.enable': 'true' } : {}),
+    ...(keyConcurrency > 0 ? { 'share.key.concurrency': String(keyConcurrency) } : {}),
     'share.delivery.count.limit': String(DELIVERY_COUNT_LIMIT),
     'share.not.before.enable': 'true',
     'share.retry.backoff.ms': random.pick(['0', '100']),
@@ -95,6 +100,7 @@ export async function runShareGroup(seed: number, hasJobs = false) {
     records,
     deadLetters,
     deliveryCountLimit: DELIVERY_COUNT_LIMIT,
+    keyConcurrency,
   })
   if (!isDrained) violations.push('Q1: records remain unfinished long after the last fault')
   for (const { error } of cluster.ended) violations.push(`A broker stopped: ${error.stack}`)

@@ -62,10 +62,13 @@ export function shareFamilies(
     family(
       'millrace_share_retried_records',
       'Unfinished records that were delivered before, and wait for another attempt or are in one.',
-      ({ state: { ranges } }) =>
+      ({ state: { ranges, head } }) =>
         ranges.all
           .filter(({ state, deliveryCount }) => deliveryCount > (state === RecordState.ACQUIRED ? 1 : 0))
-          .reduce((sum, range) => sum + sizeOf(range), ranges.retries.count),
+          .reduce(
+            (sum, range) => sum + sizeOf(range),
+            Math.max(0, ranges.retries.count - head.keyOrder.blockedCount),
+          ),
     ),
     family(
       'millrace_share_dead_letters_total',
@@ -94,7 +97,7 @@ export function shareFamilies(
     ),
     family(
       'millrace_share_key_blocked_records',
-      'Records that wait for an earlier record with the same key.',
+      'Records that wait for another record with the same key.',
       ({ state }) => state.head.keyOrder.blockedCount,
     ),
   ]

@@ -161,17 +161,21 @@ export class DelaySpans {
    *
    * @param isStrict - Whether a due span that has not been read holds back the later records of other spans.
    */
-  takeDue(nowMs: number, countMax: number, isStrict: boolean): [offset: number, isCancelled: boolean][] {
+  takeDue(
+    nowMs: number,
+    countMax: number,
+    isStrict: boolean,
+  ): [offset: number, isCancelled: boolean, dueMs: number][] {
     const keyOf = ({ startOffset, dueMs }: DelaySpan): DelayedRecord => ({ offset: startOffset, dueMs })
     const due = new DueTimes(this.#spans.filter(({ dueMs }) => dueMs <= nowMs).map(keyOf))
-    const taken: [offset: number, isCancelled: boolean][] = []
+    const taken: [offset: number, isCancelled: boolean, dueMs: number][] = []
     while (due.first !== null && taken.length < countMax) {
       const span = findSpan(this.#spans, due.shift().offset)!
       const record = this.#cached.get(span)?.times.shift()
       if (record === undefined && isStrict) break
       if (record === undefined) continue
       const isCancelled = this.#ports.isCancelled(record.offset)
-      taken.push([record.offset, isCancelled])
+      taken.push([record.offset, isCancelled, record.dueMs])
       this.#update(span, { cutMs: record.dueMs, cutOffset: record.offset + 1 })
       this.#recount(span, span.recordCount - Number(!isCancelled))
       if (span.recordCount > 0 && span.dueMs <= nowMs) due.push(keyOf(span))

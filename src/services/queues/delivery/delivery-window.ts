@@ -9,13 +9,14 @@
  *
  * Invariants:
  * - Every offset below `nextOffset` is in one range, is a packed retry, waits in a delay span or is finished, and a finished offset never returns.
+ * - A record that waits for a retry or for its key is packed. A retry is a delayed range only with key ordering, or beyond the budget.
  * - Only an available record is acquired, and only the holder of an unexpired lock acknowledges it.
  * - With a dead-letter topic, a failed record is finished only by `deadLettered`.
  * - A record whose delivery is lost, by lock expiry or the end of a session, is marked as a suspect (a possible cause of crashes)
  *   before its last delivery.
  * - A record that ends neither accepted nor dead-lettered is counted, in the same change.
  */
-import { RETRIES_MAX, type PackedRetries } from '../../../queue-model/packed-retries.ts'
+import { PACKED_RUN_MAX, RETRIES_MAX, type PackedRetries } from '../../../queue-model/packed-retries.ts'
 import type { OffsetRuns } from '../../../queue-model/offset-runs.ts'
 import type { Clock, Random } from '../../../env/index.ts'
 import type { ShareConfig } from '../../../metadata/config-share.ts'
@@ -33,8 +34,9 @@ import {
   gapsOf,
   hasStarted,
   isBackoff,
+  isDue,
   isReplaced,
-  kindOf,
+  joinRanges,
   plainRange,
   rangeOfRetry,
   RecordRanges,
@@ -48,7 +50,10 @@ import {
 } from '../../../queue-model/record-ranges.ts'
 import type { DelayedRecord } from './due-times.ts'
 import { NO_COUNTS, type DelaySpan, type JobCounts } from '../../../queue-model/stored-types.ts'
+import { FairChoice, type Choice } from './fair-choice.ts'
+import { KeyLimit, type KeyOf } from './key-limit.ts'
 import { KeyOrder } from './key-order.ts'
+import { SteadyClock } from './steady-clock.ts'
 
 const { AVAILABLE, ACQUIRED, DELAYED, REJECTED, EXHAUSTED, FINISHED, CANCELLED, PACKED } = RecordState
 
@@ -56,8 +61,8 @@ const { AVAILABLE, ACQUIRED, DELAYED, REJECTED, EXHAUSTED, FINISHED, CANCELLED, 
 const ACQUISITIONS_MIN = 16
 
 /**
- * The limit on records that are delayed outside delay spans or await dead-lettering. A range in retry backoff counts as one
- * record. At the limit, no new record is taken from the log, which bounds the size of a snapshot.
+ * The limit on records that are delayed outside delay spans or await dead-lettering. At the
+ * limit, no new record is taken from the log, which bounds the size of a snapshot.
  */
 export const WAITING_RECORDS_MAX = 10_000
 /**
@@ -65,27 +70,29 @@ export const WAITING_RECORDS_MAX = 10_000
  * the partition pauses taking new records that surround cancelled ones.
  */
 const SPLIT_RANGES_MAX = 5000
-/**
- * The most ranges for which retry backoffs are exact. With more ranges, a backoff's end is rounded to a multiple of
- * 1/`BACKOFF_STEPS` of its duration, so that neighbouring ranges merge.
- */
-const EXACT_BACKOFFS_MAX = 1000
-const BACKOFF_STEPS = 16
-/** The most retries that are packed for one write of the state, which bounds its size. */
+/** The most ranges with the last errors of retries. They are stored as ranges, so this bounds the size of a snapshot. */
+const LAST_ERRORS_MAX = 1000
+/** A retry that is due at once stays available, unless this many ranges are due before it. */
+const DUE_RANGES_MAX = 1000
+/** Once this many records are packed for one write of the state, no more are read or converted. That bounds its size. */
 const PACKED_PER_WRITE_MAX = 10_000
+/** Added to the due time of a packed record that waits for its key, so that it never comes due. It is not stored. */
+const PARKED_MS = 2 ** 52
+/** With a limit for each key, the most records that are admitted before their keys are read, and the least size of a round. */
+const KEYED_STEP_COUNT = 1024
 /** The most delayed records tracked individually in ranges. Further delayed records wait in delay spans. */
 const TRACKED_DELAYS_MAX = 2000
 /**
- * The bounds on how many due records are made available at once (a round) from the delay spans. Within these bounds, a round
- * normally has as many records as the last fetch requested. Each round is delivered before the next begins, so the earliest
- * records go first.
+ * The bounds on how many due records are made available at once (a round), from the delay spans or from the packed retries.
+ * Within these bounds, a round has as many records as the last fetch requested.
  */
 const ROUND_RECORDS = { min: 256, max: 4096 }
 /**
- * While there are delay spans, not-before times are rounded up to multiples of this, in ms, so that records share fetches and
- * writes. Rounding delays a record by at most this much.
+ * While there are delay spans or `STEPPED_RETRIES_MIN` packed retries, due times are rounded up to multiples of this, in ms, so that
+ * records share fetches and writes. Rounding delays a record by at most this much.
  */
 const SPAN_STEP_MS = 125
+const STEPPED_RETRIES_MIN = 1000
 /**
  * Rescheduling a record to a later time is rejected once this many records wait outside delay spans. This leaves capacity for new
  * records and retries.
@@ -98,10 +105,7 @@ const MOVED_RECORDS_MAX = 7000
 const UNSTARTED_BACKOFF_MS = 1000
 /** Failure reasons are kept for this many records that await dead-lettering. */
 const REASONS_MAX = 2048
-/**
- * The most characters of the last error that are kept for a record until its retry. No error is kept once there are
- * `EXACT_BACKOFFS_MAX` ranges.
- */
+/** The most characters of the last error that are kept for a record until its retry. */
 const LAST_ERROR_LENGTH_MAX = 256
 /** The longest interval between checks of the wall clock while records are delayed, in ms, so that a clock jump is noticed. */
 const WALL_CHECK_MS = 1000
@@ -135,14 +139,21 @@ export class DeliveryWindow {
   #nextOffset: number
   /** Offsets that changed since the last `takeChanges`. */
   #changed: OffsetSpan[] = []
-  /** A lower bound on when the next lock or backoff ends, on the monotonic clock. */
+  /** A lower bound on when the next lock ends, on the monotonic clock. */
   #lockDueMs = Infinity
+  /** A lower bound on when the next retry that is a range is due, on the steady clock. */
+  #backoffDueMs = Infinity
   /** A lower bound on the next not-before time, on the wall clock. */
   #delayDueMs = Infinity
+  /** The latest due time of a record that has become available, on the steady clock. */
+  #lastDueMs = 0
   readonly #counts: JobCounts
   #order: KeyOrder | null = null
-  /** The offsets of the due records that were last made available from the delay spans. Some may not have been delivered yet. */
-  #round: number[] = []
+  #limit: KeyLimit | null = null
+  readonly #steady: SteadyClock
+  readonly #fair = new FairChoice()
+  /** The last errors of packed retries, as the delayed ranges that are stored in their place. */
+  readonly #lastErrors = new RecordRanges()
   /** Whether the delay spans still hold records that were already due at the last call of `expire`. */
   #hasOverdue = false
   /** When the locks of disconnected members end, on the monotonic clock. */
@@ -154,8 +165,6 @@ export class DeliveryWindow {
   #hasUnpacked = false
   /** The retries that were packed for the next write. */
   #packedCount = 0
-  /** How far the wall clock was ahead of the monotonic one at the last check of the packed retries, in ms. */
-  #wallLeadMs = Infinity
   /** How many records the last fetch asked for. */
   fetchRecordsMax = 0
 
@@ -173,6 +182,7 @@ export class DeliveryWindow {
     retries?: PackedRetries,
   ) {
     this.#ports = ports
+    this.#steady = new SteadyClock(ports.clock)
     this.#ranges = new RecordRanges(marks, retries)
     this.spans = new DelaySpans(spans, {
       budget: ports.timesBudget ?? { freeBytes: Infinity },
@@ -182,9 +192,23 @@ export class DeliveryWindow {
     })
     this.#counts = { ...counts }
     this.#nextOffset = nextOffset
+    const nowMs = this.#nowMs()
+    const latestMs: number[] = []
+    // Cap each backoff at its whole duration, in case the clock that stored it was ahead.
+    const capped = <R extends Pick<RecordRange, 'dueMs' | 'deliveryCount' | 'isMoved'>>(retry: R): R => {
+      const limitMs = (latestMs[retry.deliveryCount] ??=
+        Math.ceil(this.#steady.nowMs()) + this.#backoffMs(retry))
+      const dueMs = Math.max(1, Math.min(retry.dueMs, retry.isMoved ? PARKED_MS - 1 : limitMs))
+      return dueMs === retry.dueMs ? retry : { ...retry, dueMs }
+    }
+    this.#ranges.changeRetries(capped)
+    const readyMs = Math.min(nowMs, this.#ranges.retries.dueMs)
+    const loaded = (range: RecordRange): RecordRange => {
+      if (range.state === AVAILABLE) return { ...range, dueMs: hasStarted(range) ? readyMs : 0 }
+      return isBackoff(range) ? capped(range) : range
+    }
     const dueMs = this.#lockExpiryMs()
-    for (const range of stored)
-      this.#place(range.state === ACQUIRED ? { ...range, dueMs } : this.#loaded(range))
+    for (const range of stored) this.#place(range.state === ACQUIRED ? { ...range, dueMs } : loaded(range))
   }
 
   /** The first offset that has not been admitted to the window, that is, read from the log and tracked. */
@@ -211,14 +235,39 @@ export class DeliveryWindow {
     return this.#order
   }
 
+  /** The limit for each key, or null if the group has none. The getter starts afresh when that setting has changed. */
+  get limit(): KeyLimit | null {
+    const { keyConcurrency, ordersByKey } = this.#ports.config()
+    const count = ordersByKey ? 0 : keyConcurrency
+    if (count === (this.#limit?.limit ?? 0)) return this.#limit
+    this.#ranges.changeRetries((retry) =>
+      isParked(retry) ? { ...retry, dueMs: retry.dueMs - PARKED_MS } : retry,
+    )
+    const isStillParked = (offset: number): boolean => {
+      const range = this.#ranges.find(offset)
+      return range?.state === PACKED && isParked(range)
+    }
+    return (this.#limit = count === 0 ? null : new KeyLimit(count, this.#ranges.all, isStillParked))
+  }
+
+  /** The next record whose key must be read, for key ordering or the limit for each key. */
+  get unkeyedOffset(): number | null {
+    return (this.order ?? this.limit)?.unkeyedOffset ?? null
+  }
+
   /**
    * The ranges from which available records may be delivered. With key ordering, they hold only each key's first record, and the
-   * value is null until all missing keys have been read.
+   * value is null until all missing keys have been read. With a limit for each key, they hold the records that it admits.
    */
   get deliverable(): Omit<RecordRanges, 'set'> | null {
     const { order } = this
-    if (order === null) return this.#ranges
+    if (order === null) return this.limit?.ready ?? this.#ranges
     return order.unkeyedOffset === null ? order.heads : null
+  }
+
+  /** Whether so many records were parked that no more may be read until the changes are taken. */
+  get awaitsWrite(): boolean {
+    return this.#limit !== null && this.#packedCount >= PACKED_PER_WRITE_MAX
   }
 
   get hasChanges(): boolean {
@@ -259,6 +308,7 @@ export class DeliveryWindow {
 
   /** The offset up to which new records may be taken from the log for delivery in one step. It is at most `endOffset`. */
   admissionEnd(endOffset: number): number {
+    if (this.#limit !== null) endOffset = Math.min(endOffset, this.#nextOffset + KEYED_STEP_COUNT)
     const freeCount = this.#freeSplitCount()
     if (freeCount === Infinity) return endOffset
     return (
@@ -288,24 +338,65 @@ export class DeliveryWindow {
     const { clock } = this.#ports
     if (this.#canPack()) return 0
     const lockMs = this.#lockDueMs - clock.monotonicMs()
-    const wallDueMs = Math.min(
-      this.#delayDueMs,
-      this.#canPromote() ? this.spans.dueMs : Infinity,
-      this.#canUnpack() ? this.#ranges.retries.dueMs : Infinity,
-    )
     const stepMs = this.#delayStepMs()
-    return wallDueMs === Infinity
-      ? lockMs
-      : Math.min(lockMs, Math.ceil(wallDueMs / stepMs) * stepMs - clock.wallTimeMs(), WALL_CHECK_MS)
+    const timeTo = (dueMs: number, nowMs: number): number => Math.ceil(dueMs / stepMs) * stepMs - nowMs
+    const wallDueMs = Math.min(this.#delayDueMs, this.#canPromote() ? this.spans.dueMs : Infinity)
+    const retryDueMs = Math.min(this.#backoffDueMs, this.#canUnpack() ? this.#ranges.retries.dueMs : Infinity)
+    return Math.min(
+      lockMs,
+      retryDueMs === Infinity ? Infinity : timeTo(retryDueMs, this.#steady.nowMs()),
+      wallDueMs === Infinity ? Infinity : Math.min(timeTo(wallDueMs, clock.wallTimeMs()), WALL_CHECK_MS),
+    )
   }
 
-  /** Where to read the log for deliverable records from `fromOffset` on; null if there can be none. */
+  /** An upper bound on the new records below `endOffset` that a fetch could lock. */
+  countNew(endOffset: number): number {
+    const { deliverable } = this
+    const unreadCount = this.freeWaitingCount > 0 ? Math.max(0, endOffset - this.#nextOffset) : 0
+    return deliverable === null ? 0 : deliverable.count(AVAILABLE) - deliverable.dueCount + unreadCount
+  }
+
+  /** Chooses the records of one fetch. Pass the result to `settle`. @param newCount - See `countNew`. */
+  choose(recordsMax: number, newCount: number): Choice {
+    const wantedCount = Math.min(recordsMax, this.freeLockCount)
+    return this.#fair.choose(this.deliverable ?? this.#ranges, wantedCount, newCount, this.deliveryEndOffset)
+  }
+
+  /** @param hasNew - Whether new records are still ready. */
+  settle(choice: Choice, hasNew: boolean): void {
+    this.#fair.settle(choice, (this.deliverable?.dueCount ?? 0) > 0, hasNew)
+  }
+
+  /**
+   * Applies the limit for each key to the records of a span whose keys were missing.
+   *
+   * @param addedMs - Wall clock: the timestamp of their batch, or 0 if it is unknown.
+   */
+  learnKeys(span: OffsetSpan, keyOf: KeyOf, addedMs: number): void {
+    const refused = this.limit?.learn(span, keyOf) ?? []
+    // A parked record is stored with the time since when it is ready, so it counts as waiting, and a new leader finds it due.
+    const readyMs = Math.min(this.#nowMs(), addedMs > 0 ? this.#steady.fromWall(addedMs) : Infinity)
+    for (const range of refused) {
+      const isMoved = range.isMoved || range.deliveryCount === 0
+      this.#setPacked({ ...range, isMoved, dueMs: PARKED_MS + (range.dueMs || readyMs) })
+    }
+  }
+
+  /** Where to read the log for deliverable records from `fromOffset` on, or for missing keys; null if there can be none. */
   findReadOffset(fromOffset: number): number | null {
     if (this.freeLockCount === 0) return null
+    const available = this.deliverable?.findFirst(AVAILABLE, fromOffset) ?? null
+    return (available === null ? this.unkeyedOffset : null) ?? this.#readOffsetOr(available, true)
+  }
+
+  /** Like `findReadOffset`, for the records of a choice. */
+  findChosenOffset(choice: Choice, fromOffset: number): number | null {
     const { deliverable } = this
-    if (deliverable === null) return this.#order!.unkeyedOffset
-    const available = deliverable.findFirst(AVAILABLE, fromOffset)
-    const offset = available ?? (this.freeWaitingCount > 0 ? this.#nextOffset : null)
+    return deliverable && this.#readOffsetOr(choice.findFirst(deliverable, fromOffset), choice.takesNew)
+  }
+
+  #readOffsetOr(available: number | null, takesNew: boolean): number | null {
+    const offset = available ?? (takesNew && this.freeWaitingCount > 0 ? this.#nextOffset : null)
     return offset !== null && offset < this.deliveryEndOffset ? offset : null
   }
 
@@ -334,8 +425,11 @@ export class DeliveryWindow {
     if (!this.isUnfinished(offset, dueMs)) return null
     const range = this.#ranges.find(offset)
     const { clock, config } = this.#ports
-    if (range?.state === PACKED)
-      return range.dueMs > clock.wallTimeMs() ? { ...range, state: DELAYED } : availableAgain(range)
+    if (range?.state === PACKED) {
+      const isReady = isParked(range) || range.dueMs <= this.#steady.nowMs()
+      const retry = this.#withLastError(range)
+      return isReady ? availableAgain(retry, 0) : this.#stored({ ...retry, state: DELAYED })
+    }
     if (range !== null) return this.#stored(range)
     const isDelayed = dueMs > clock.wallTimeMs() && (offset < this.#nextOffset || config().honorsNotBefore)
     return isDelayed
@@ -375,15 +469,15 @@ export class DeliveryWindow {
    */
   moveJob(offset: number, dueMs: number, countBefore: number): boolean {
     const known = this.#ranges.find(offset)
-    const isDue = dueMs <= this.#ports.clock.wallTimeMs()
-    if (isDue && known?.state === AVAILABLE) return true
-    const addsWaiting = !isDue && known?.state !== DELAYED
+    const isNow = dueMs <= this.#ports.clock.wallTimeMs()
+    if (isNow && known?.state === AVAILABLE) return true
+    const addsWaiting = !isNow && known?.state !== DELAYED
     const addsRange = known === null || known.state === PACKED || sizeOf(known) > 1
     if (addsWaiting && this.#waitingCount() >= MOVED_RECORDS_MAX) return false
     if (addsRange && this.#ranges.all.length >= WAITING_RECORDS_MAX) return false
     if (known === null && !this.spans.canSplit) return false
     if (known === null) this.spans.splitAt(offset, countBefore, this.#nextOffset)
-    this.delayJob(offset, isDue ? 0 : dueMs)
+    this.delayJob(offset, isNow ? 0 : dueMs)
     return true
   }
 
@@ -394,8 +488,10 @@ export class DeliveryWindow {
    */
   delayJob(offset: number, dueMs: number): void {
     const known = this.#ranges.find(offset) ?? plainRange(spanOf(offset), AVAILABLE)
-    const range = availableAgain({ ...known, ...spanOf(offset) })
-    this.#set(dueMs === 0 ? range : { ...range, state: DELAYED, dueMs, isMoved: hasStarted(range) })
+    const range = availableAgain(this.#withLastError({ ...known, ...spanOf(offset) }), this.#nowMs())
+    if (dueMs === 0) this.#set(range)
+    else if (!hasStarted(range)) this.#set({ ...range, state: DELAYED, dueMs })
+    else this.#wait({ ...range, isMoved: true }, Math.min(this.#steady.fromWall(dueMs), PARKED_MS - 1))
   }
 
   /**
@@ -440,7 +536,7 @@ export class DeliveryWindow {
   offer(record: DelayedRecord, nowMs: number): void {
     const { offset, dueMs } = record
     if (offset < this.#nextOffset || this.isCancelled(offset)) return
-    const mayStartSpan = this.#ranges.count(DELAYED) >= TRACKED_DELAYS_MAX
+    const mayStartSpan = this.#ranges.count(DELAYED) + this.#ranges.dueRangeCount >= TRACKED_DELAYS_MAX
     const isInSpan = this.spans.offer(record, nowMs, mayStartSpan)
     if (!isInSpan && dueMs <= nowMs) return
     this.admit(offset)
@@ -552,7 +648,7 @@ export class DeliveryWindow {
     for (const range of this.#stillHeld(acquired)) this.#ports.onLockEnded?.(range, 'unused')
     for (const range of this.#stillHeld(acquired))
       if (isReplaced(range)) this.#cancelReplaced(range)
-      else this.#set({ ...availableAgain(range), deliveryCount: range.deliveryCount - 1 })
+      else this.#set(this.#unacquired(range))
   }
 
   /** Applies the acknowledgement batches atomically: all or none. They must have passed `findBatchFailure`. Call `expire` first. */
@@ -587,8 +683,8 @@ export class DeliveryWindow {
    * that it never received.
    */
   disconnect(memberId: string, reconnectMs: number): void {
-    // With key ordering, keep the full lock: the handler may still be running, and must not overlap with the next record of its key.
-    if (this.order !== null) return
+    // Keep the full lock if it holds a key: the handler may still be running, and must not overlap with the next record of its key.
+    if (this.order !== null || this.limit !== null) return
     const dueMs = this.#ports.clock.monotonicMs() + reconnectMs
     for (const range of this.#ranges.all.filter((each) => each.memberId === memberId && each.dueMs > dueMs)) {
       this.#place({ ...range, dueMs })
@@ -607,17 +703,42 @@ export class DeliveryWindow {
     const { clock } = this.#ports
     const [nowMs, stepMs, hadOverdue] = [clock.monotonicMs(), this.#delayStepMs(), this.#hasOverdue]
     const wallMs = Math.floor(clock.wallTimeMs() / stepMs) * stepMs
+    const steadyMs = Math.floor(this.#steady.nowMs() / stepMs) * stepMs
     const hasEnded =
-      (this.#lockDueMs <= nowMs || this.#delayDueMs <= wallMs) && this.#endRanges(nowMs, wallMs)
-    const hasUnpacked = this.#unpack(wallMs)
+      (this.#lockDueMs <= nowMs || this.#delayDueMs <= wallMs || this.#backoffDueMs <= steadyMs) &&
+      this.#endRanges(nowMs, wallMs, steadyMs)
+    const hasUnparked = this.limit?.fill((offset) => this.#unpark(offset)) ?? false
     const hasPacked = this.#pack()
+    const hasUnpacked = this.#unpack(steadyMs)
     const hasPromoted = this.spans.dueMs <= wallMs && this.#canPromote() && this.#promote(wallMs)
     this.#hasOverdue = this.spans.dueMs <= wallMs
-    return hasEnded || hasUnpacked || hasPacked || hasPromoted || (hadOverdue && !this.#hasOverdue)
+    return (
+      hasEnded || hasUnparked || hasUnpacked || hasPacked || hasPromoted || (hadOverdue && !this.#hasOverdue)
+    )
+  }
+
+  /** Makes a retry wait. @param dueMs - Steady clock. */
+  #wait(range: RecordRange, dueMs: number): void {
+    if (this.#freeRetryCount() >= sizeOf(range)) this.#setPacked({ ...range, dueMs })
+    else this.#set({ ...range, state: DELAYED, dueMs })
+  }
+
+  #setPacked(range: RecordRange): void {
+    this.#set({ ...range, state: PACKED })
+    this.#packedCount += sizeOf(range)
+    if (range.reason !== '' && this.#lastErrors.all.length < LAST_ERRORS_MAX)
+      this.#lastErrors.set({ ...range, state: DELAYED })
+  }
+
+  /** @param range - One record, or records of one range. */
+  #withLastError(range: RecordRange): RecordRange {
+    const reason =
+      range.state === PACKED ? findSpan(this.#lastErrors.all, range.startOffset)?.reason : undefined
+    return reason === undefined ? range : { ...range, reason }
   }
 
   /**
-   * Moves backoffs out of the ranges once there are many ranges. A backoff that has kept its last error stays.
+   * Packs the retries that are ranges: those that were loaded so, or that began with key ordering or beyond the budget.
    *
    * @returns Whether more records may be deliverable now.
    */
@@ -625,59 +746,57 @@ export class DeliveryWindow {
     if (!this.#canPack()) return false
     const wasFull = this.reachedLimit !== 'none'
     let leftCount = Math.min(this.#freeRetryCount(), PACKED_PER_WRITE_MAX - this.#packedCount)
-    for (const range of this.#ranges.all.filter(isPackable)) {
+    for (const range of this.#ranges.all.filter(isBackoff)) {
       const count = Math.min(leftCount, sizeOf(range))
       if (count <= 0) break
-      this.#set({ ...this.#stored(range), state: PACKED, endOffset: range.startOffset + count })
-      this.#packedCount += count
+      this.#setPacked({ ...range, endOffset: range.startOffset + count })
       leftCount -= count
     }
     this.#hasUnpacked = leftCount <= 0
     return wasFull
   }
 
-  /** Makes a round of due packed retries available, lowest offsets first. @returns Whether any retry was unpacked. */
-  #unpack(wallMs: number): boolean {
-    if (this.#ranges.retries.count === 0) return false
-    this.#capRetries()
-    const { order } = this
+  /** Makes a round of packed retries available, earliest first. @returns Whether any retry was unpacked. */
+  #unpack(steadyMs: number): boolean {
     const { retries } = this.#ranges
-    const all = { startOffset: 0, endOffset: Infinity }
+    if (retries.count === 0) return false
+    const { order } = this
     // Key ordering was turned on after the retries were packed. Each must block its key, so unpack them before they are due.
     const taken =
       order !== null
-        ? retries.within(all, order.freeCount)
-        : this.#canUnpack() && retries.dueMs <= wallMs
-          ? retries.within(all, this.#roundCount(), wallMs)
+        ? retries.within({ startOffset: 0, endOffset: Infinity }, order.freeCount)
+        : retries.dueMs <= steadyMs && this.#canUnpack()
+          ? retries.findEarliest(this.#roundCount(), steadyMs)
           : []
-    for (const range of taken.map(rangeOfRetry))
-      this.#set(range.dueMs <= wallMs ? availableAgain(range) : this.#loaded({ ...range, state: DELAYED }))
+    for (const range of joinRanges(taken.map((retry) => this.#withLastError(rangeOfRetry(retry)))))
+      this.#set(range.dueMs <= steadyMs ? availableAgain(range, range.dueMs) : { ...range, state: DELAYED })
     return taken.length > 0
   }
 
-  /** Shortens packed backoffs to their full duration, as `#loaded` does: after a load, and when the wall clock has gone back. */
-  #capRetries(): void {
-    const { clock } = this.#ports
-    const [nowMs, previousLeadMs] = [Math.ceil(clock.wallTimeMs()), this.#wallLeadMs]
-    this.#wallLeadMs = nowMs - clock.monotonicMs()
-    if (this.#wallLeadMs > previousLeadMs - WALL_CHECK_MS) return
-    const latestMs: number[] = []
-    this.#ranges.changeRetries((retry) => {
-      const dueMs = (latestMs[retry.deliveryCount] ??= nowMs + this.#backoffMs(retry))
-      return retry.isMoved || retry.dueMs <= dueMs ? retry : { ...retry, dueMs }
-    })
+  /** The record goes behind those that are due already, so keys take turns. */
+  #unpark(offset: number): void {
+    this.#set(availableAgain(this.#withLastError(this.#ranges.find(offset)!), this.#nowMs()))
   }
 
   #canPack(): boolean {
-    return this.#hasUnpacked && this.#ranges.all.length >= EXACT_BACKOFFS_MAX && this.#freeRetryCount() > 0
+    return this.#hasUnpacked && this.#freeRetryCount() > 0
   }
 
-  /** Whether less than a round of ranges is left to deliver. Suspects are delivered slowly, so they do not hold back a round. */
+  /** Suspects are delivered slowly, so they do not hold back a round, and have their own bound. */
   #canUnpack(): boolean {
-    const ranges = this.#ranges
-    if (ranges.retries.count === 0 || this.#order !== null || ranges.availableRangeCount >= SPLIT_RANGES_MAX)
-      return false
-    return ranges.availableRangeCount - ranges.count(SUSPECT) < this.#roundCount()
+    const { retries } = this.#ranges
+    if (retries.count === 0 || this.#order !== null || isParked(retries)) return false
+    return this.#ranges.count(SUSPECT) < SPLIT_RANGES_MAX && this.#needsRound(retries.dueMs)
+  }
+
+  /** Whether the next fetch could get a record that is due after this time, or too few. @param dueMs - Steady clock. */
+  #needsRound(dueMs: number): boolean {
+    const ranges = this.#order === null ? this.#ranges : (this.deliverable ?? this.#ranges)
+    let lackingCount = Math.min(ROUND_RECORDS.max, Math.max(1, this.fetchRecordsMax))
+    if (ranges.dueCount < lackingCount) return true
+    for (const range of ranges.all)
+      if (isDue(range) && range.dueMs <= dueMs && (lackingCount -= sizeOf(range)) <= 0) return false
+    return true
   }
 
   /** How many more retries may be packed. None with key ordering, where a retry must stay in its key's queue. */
@@ -688,13 +807,22 @@ export class DeliveryWindow {
       : Math.min(RETRIES_MAX - this.#ranges.retries.count, freeRetryCount?.() ?? 0)
   }
 
-  /** Whether a backoff may have its own end, because it need not merge with its neighbours. */
-  #isExact(): boolean {
-    return this.#ranges.all.length < EXACT_BACKOFFS_MAX || this.#freeRetryCount() > 0
+  /**
+   * With a limit for each key, how many more records may be admitted. Any record of the ranges may have to be parked, and so may a
+   * step of admission or a round. Beyond the broker's budget, a partition may park as many records as could wait in ranges.
+   */
+  #freeParkCount(): number {
+    const { retries, recordCount } = this.#ranges
+    return Math.min(
+      RETRIES_MAX - retries.count - recordCount - ROUND_RECORDS.max,
+      Math.max(this.#ports.freeRetryCount?.() ?? 0, WAITING_RECORDS_MAX - retries.count),
+    )
   }
 
   #roundCount(): number {
-    return Math.min(ROUND_RECORDS.max, Math.max(ROUND_RECORDS.min, this.fetchRecordsMax))
+    // After a leader change, most due records of a busy key are only parked again.
+    const countMin = this.#limit === null ? ROUND_RECORDS.min : KEYED_STEP_COUNT
+    return Math.min(ROUND_RECORDS.max, Math.max(countMin, this.fetchRecordsMax))
   }
 
   #promote(wallMs: number): boolean {
@@ -702,25 +830,27 @@ export class DeliveryWindow {
     const taken = this.spans.takeDue(wallMs, countMax, this.order !== null)
     // Keep each cancellation mark until its delay span ends. Removing marks one by one would split their runs, and exceed
     // the size limit of the packed form.
-    for (const [offset, isCancelled] of taken)
-      if (!isCancelled) this.#set(plainRange(spanOf(offset), AVAILABLE))
-    this.#round = taken.map(([offset]) => offset)
+    for (const [offset, isCancelled, dueMs] of taken)
+      if (!isCancelled)
+        this.#set(availableAgain(plainRange(spanOf(offset), AVAILABLE), this.#steady.fromWall(dueMs)))
     return taken.length > 0
   }
 
-  #endRanges(nowMs: number, wallMs: number): boolean {
+  #endRanges(nowMs: number, wallMs: number, steadyMs: number): boolean {
     const due: RecordRange[] = []
-    this.#lockDueMs = this.#delayDueMs = Infinity
+    this.#lockDueMs = this.#delayDueMs = this.#backoffDueMs = Infinity
     for (const range of this.#ranges.all) {
       if (range.state !== ACQUIRED && range.state !== DELAYED) continue
-      if (range.dueMs <= (isNotBefore(range) ? wallMs : nowMs)) due.push(range)
+      if (range.dueMs <= (range.state === ACQUIRED ? nowMs : isBackoff(range) ? steadyMs : wallMs))
+        due.push(range)
       else this.#noteDue(range)
     }
     for (const range of due) {
       if (range.dueMs <= (this.#disconnected.get(range.memberId) ?? -Infinity))
         this.#lose(range, 0, SESSION_ENDED)
       else if (range.state === ACQUIRED) this.#lose(range, this.#backoffMs(range), LOCK_EXPIRED)
-      else this.#set(availableAgain(range))
+      else
+        this.#set(availableAgain(range, isBackoff(range) ? range.dueMs : this.#steady.fromWall(range.dueMs)))
     }
     for (const [memberId, dueMs] of this.#disconnected)
       if (dueMs <= nowMs) this.#disconnected.delete(memberId)
@@ -754,7 +884,7 @@ export class DeliveryWindow {
     }
     this.#changed = []
     this.#packedCount = 0
-    return withStorableReasons(changes)
+    return withStorableReasons(this.#limit === null ? changes : joinPacked(changes))
   }
 
   /** Makes the next `takeChanges` include offsets whose write may have failed. */
@@ -801,8 +931,14 @@ export class DeliveryWindow {
     else this.#finish(range)
   }
 
+  /** A locked range as it was before its delivery. */
+  #unacquired(range: RecordRange): RecordRange {
+    const deliveryCount = range.deliveryCount - 1
+    return { ...availableAgain(range, deliveryCount > 0 ? this.#nowMs() : 0), deliveryCount }
+  }
+
   #takeBack(range: RecordRange): void {
-    const available = { ...availableAgain(range), deliveryCount: range.deliveryCount - 1 }
+    const available = this.#unacquired(range)
     if (isReplaced(range)) this.#cancelReplaced(range)
     else if (available.deliveryCount === 0) this.#set(available)
     else this.#backOff(available, UNSTARTED_BACKOFF_MS)
@@ -810,12 +946,11 @@ export class DeliveryWindow {
 
   /**
    * Delays a record without counting its delivery. No limit ends such a cycle, so the delay is never 0: the record would be
-   * acquired again by the same request, ahead of all newer ones.
+   * acquired again by the same request.
    */
   #postpone(range: RecordRange, retryAfterMs: number): void {
     const delayMs = retryAfterMs < 0 ? Math.max(this.#backoffMs(range), UNSTARTED_BACKOFF_MS) : retryAfterMs
-    const reason = this.#ranges.all.length < EXACT_BACKOFFS_MAX ? range.reason : ''
-    const available = { ...availableAgain(range), deliveryCount: range.deliveryCount - 1, reason }
+    const available = { ...this.#unacquired(range), reason: this.#keptError(range.reason) }
     this.#ports.onLockEnded?.(range, 'unused', this.#ports.clock.wallTimeMs() + delayMs)
     if (isReplaced(range)) this.#cancelReplaced(range)
     else this.#retryAfter(available, Math.max(1, delayMs))
@@ -840,55 +975,53 @@ export class DeliveryWindow {
   /** @param retryAfterMs - Replaces the backoff, unless it is negative. */
   #release(range: RecordRange, backoffMs: number, reason: string, retryAfterMs = -1): void {
     const { config } = this.#ports
-    // Drop the reason when there are many ranges. Ranges with different reasons cannot merge, which matters in a large outage.
-    const lastError =
-      this.#ranges.all.length < EXACT_BACKOFFS_MAX ? reason.slice(0, LAST_ERROR_LENGTH_MAX) : ''
-    const available = { ...availableAgain(range), reason: lastError }
+    const available = { ...availableAgain(range, 0), reason: this.#keptError(reason) }
     if (range.deliveryCount >= config().deliveryCountLimit) this.#fail(range, EXHAUSTED, reason)
     else if (isReplaced(range)) this.#cancelReplaced(range)
     else if (retryAfterMs >= 0) this.#retryAfter(available, retryAfterMs)
-    else if (backoffMs === 0) this.#set(available)
+    else if (backoffMs === 0) this.#backOff(available, 0)
     else this.#backOffWithJitter(available, backoffMs)
   }
 
-  /**
-   * Delays a retry by a time that the worker chose. It uses the wall clock, because a new leader shortens any other delay to the
-   * queue's backoff.
-   */
-  #retryAfter(range: RecordRange, delayMs: number): void {
-    const dueMs = this.#endOfDelay(this.#ports.clock.wallTimeMs(), delayMs)
-    this.#set(delayMs === 0 ? range : { ...range, state: DELAYED, dueMs, isMoved: true })
+  /** Drops the error when there are many. Ranges with different errors cannot merge, which matters in a large outage. */
+  #keptError(reason: string): string {
+    const count = this.#freeRetryCount() > 0 ? this.#lastErrors.all.length : this.#ranges.all.length
+    return count < LAST_ERRORS_MAX ? reason.slice(0, LAST_ERROR_LENGTH_MAX) : ''
   }
 
-  /**
-   * Delays a retry by the backoff, minus random jitter. While there are few ranges, each record gets its own jitter; otherwise
-   * the whole range shares one value.
-   */
+  /** Delays a retry by a time that the worker chose. It is marked, because a new leader shortens any other delay to the queue's backoff. */
+  #retryAfter(range: RecordRange, delayMs: number): void {
+    this.#backOff(delayMs === 0 ? range : { ...range, isMoved: true }, delayMs)
+  }
+
+  /** Delays each record by the backoff, minus its own random jitter. */
   #backOffWithJitter(range: RecordRange, backoffMs: number): void {
     const { config, random } = this.#ports
-    const jitterMs = random === undefined ? 0 : Math.floor((backoffMs * config().retryJitterPercent) / 100)
-    for (let { startOffset } = range; startOffset < range.endOffset;) {
-      const isApart = jitterMs > 0 && this.#isExact()
-      const endOffset = isApart ? startOffset + 1 : range.endOffset
-      this.#backOff(
-        { ...range, startOffset, endOffset },
-        backoffMs - (jitterMs > 0 ? random!.below(jitterMs) : 0),
-      )
-      startOffset = endOffset
-    }
-  }
-
-  #endOfDelay(nowMs: number, delayMs: number): number {
-    const stepMs = this.#isExact() ? 1 : Math.ceil(delayMs / BACKOFF_STEPS)
-    return Math.ceil((nowMs + delayMs) / stepMs) * stepMs
+    const jitterMs = Math.floor((backoffMs * config().retryJitterPercent) / 100)
+    if (random === undefined || jitterMs === 0) this.#backOff(range, backoffMs)
+    else
+      for (let offset = range.startOffset; offset < range.endOffset; offset++)
+        this.#backOff({ ...range, ...spanOf(offset) }, backoffMs - random.below(jitterMs))
   }
 
   #backOff(range: RecordRange, backoffMs: number): void {
-    const dueMs = this.#endOfDelay(this.#ports.clock.monotonicMs(), backoffMs)
-    this.#place({ ...range, state: DELAYED, dueMs })
-    // Mark the whole merged range as changed, so that it is stored as one range. If its parts were stored separately, each due
-    // time would be converted to wall-clock time separately, and the stored parts would not merge.
-    this.#changed.push(this.#ranges.at(range.startOffset))
+    if (backoffMs > 0) this.#wait(range, Math.ceil(this.#steady.nowMs() + backoffMs))
+    else if (this.#ranges.dueRangeCount < DUE_RANGES_MAX) this.#set({ ...range, dueMs: this.#releaseMs() })
+    else this.#wait(range, this.#nowMs())
+  }
+
+  /**
+   * The due time of a retry without a delay. Unless records wait outside the ranges, it ties with the last record that became due.
+   * So such retries go by offset, as in Kafka, and overtake no record that has waited longer.
+   */
+  #releaseMs(): number {
+    const isAlone = this.#limit === null && this.#ranges.retries.count + this.spans.all.length === 0
+    return isAlone && this.#ranges.dueCount > 0 ? this.#lastDueMs : this.#nowMs()
+  }
+
+  /** The steady clock, as a due time that has come. */
+  #nowMs(): number {
+    return Math.max(1, Math.floor(this.#steady.nowMs()))
   }
 
   #fail(range: RecordRange, state: number, reason: string): void {
@@ -900,28 +1033,29 @@ export class DeliveryWindow {
   }
 
   #canPromote(): boolean {
-    for (; this.#round.length > 0; this.#round.pop()) {
-      const range = findSpan((this.deliverable ?? this.#ranges).all, this.#round.at(-1)!)
-      if (range !== null && kindOf(range) === AVAILABLE && range.deliveryCount === 0) return false
-    }
-    return this.#freeCount() > 0
+    if (this.spans.all.length === 0) return false
+    return this.#freeCount() > 0 && this.#needsRound(this.#steady.fromWall(this.spans.dueMs))
   }
 
   #freeCount(): number {
-    return Math.min(WAITING_RECORDS_MAX - this.#waitingCount(), this.#order?.freeCount ?? Infinity)
+    const keyedCount = this.order?.freeCount ?? (this.limit === null ? Infinity : this.#freeParkCount())
+    return Math.min(WAITING_RECORDS_MAX - this.#waitingCount(), keyedCount)
   }
 
   /**
-   * How many more available ranges may be created by splitting around cancelled records. Unlimited with key ordering, which has
+   * How many more available ranges may be created by splitting around cancelled or parked records. Unlimited with key ordering, which has
    * its own bound and may block all available records.
    */
   #freeSplitCount(): number {
-    if (this.#order !== null || this.#ranges.marks.endOffset <= this.#nextOffset) return Infinity
+    const maySplit = this.#limit !== null || this.#ranges.marks.endOffset > this.#nextOffset
+    if (this.#order !== null || !maySplit) return Infinity
     return Math.max(0, SPLIT_RANGES_MAX - this.#ranges.availableRangeCount)
   }
 
   #delayStepMs(): number {
-    return this.spans.all.length + this.#ranges.retries.count > 0 && this.#order === null ? SPAN_STEP_MS : 1
+    const retryCount = this.#ranges.retries.count - (this.#limit?.parkedCount ?? 0)
+    const hasMany = this.spans.all.length > 0 || retryCount >= STEPPED_RETRIES_MIN
+    return hasMany && this.#order === null ? SPAN_STEP_MS : 1
   }
 
   /**
@@ -937,27 +1071,20 @@ export class DeliveryWindow {
     }
   }
 
-  /** The number of delayed or failed records that counts against `WAITING_RECORDS_MAX`. A range in backoff counts as one record. */
+  /** The number of delayed or failed records that counts against `WAITING_RECORDS_MAX`. */
   #waitingCount(): number {
-    return this.#ranges.count(DELAYED) - this.#ranges.mergedBackoffCount + this.#ranges.deadLetterCount
+    return this.#ranges.count(DELAYED) + this.#ranges.deadLetterCount
   }
 
   #stored(range: RecordRange): RecordRange {
-    if (range.state === ACQUIRED) return { ...range, dueMs: 0 }
-    if (range.state !== DELAYED || isNotBefore(range)) return range
-    const { clock } = this.#ports
-    return { ...range, dueMs: Math.ceil(range.dueMs - clock.monotonicMs() + clock.wallTimeMs()) }
-  }
-
-  /**
-   * Converts a stored backoff to the monotonic clock. The remaining time is capped at the full backoff, in case the clock that
-   * stored it was ahead.
-   */
-  #loaded(range: RecordRange): RecordRange {
-    if (range.state !== DELAYED || isNotBefore(range)) return range
-    const { clock } = this.#ports
-    const leftMs = Math.min(range.dueMs - clock.wallTimeMs(), this.#backoffMs(range))
-    return { ...range, dueMs: Math.ceil(clock.monotonicMs()) + leftMs }
+    if (range.state === ACQUIRED || range.state === AVAILABLE) return { ...range, dueMs: 0 }
+    if (range.state !== PACKED && !isBackoff(range)) return range
+    const retry = this.#withLastError(range)
+    const dueMs = this.#steady.toWall(
+      range.state === PACKED && isParked(range) ? range.dueMs - PARKED_MS : range.dueMs,
+    )
+    // The stored table has no errors, so a retry that has one is stored as a range.
+    return { ...retry, state: retry.reason === '' ? retry.state : DELAYED, dueMs }
   }
 
   #finish(span: OffsetSpan): void {
@@ -997,16 +1124,26 @@ export class DeliveryWindow {
 
   /** Sets a range's state without marking it as changed. Used for lock expiry times, which are not stored. */
   #place(range: RecordRange): void {
+    const limit = this.#limit
+    if (limit !== null) {
+      if (limit.parkedCount > 0)
+        limit.parkedCount -= this.#ranges.retries.within(range).filter(isParked).length
+      if (range.state === PACKED && isParked(range)) limit.parkedCount += sizeOf(range)
+      limit.update(range)
+    }
     this.#ranges.set(range)
     this.#order?.update(range)
-    this.#hasUnpacked ||= isPackable(range)
+    if (this.#lastErrors.all.length > 0) this.#lastErrors.set(plainRange(range, FINISHED))
+    this.#hasUnpacked ||= isBackoff(range)
+    if (isDue(range)) this.#lastDueMs = Math.max(this.#lastDueMs, range.dueMs)
     this.#noteDue(range)
   }
 
   #noteDue(range: RecordRange): void {
     const { state, dueMs } = range
-    if (isNotBefore(range)) this.#delayDueMs = Math.min(this.#delayDueMs, dueMs)
-    else if (state === ACQUIRED || state === DELAYED) this.#lockDueMs = Math.min(this.#lockDueMs, dueMs)
+    if (state === ACQUIRED) this.#lockDueMs = Math.min(this.#lockDueMs, dueMs)
+    else if (isBackoff(range)) this.#backoffDueMs = Math.min(this.#backoffDueMs, dueMs)
+    else if (state === DELAYED) this.#delayDueMs = Math.min(this.#delayDueMs, dueMs)
   }
 }
 
@@ -1015,18 +1152,22 @@ export function throttleThreshold(deliveryCountLimit: number): number {
   return Math.max(2, Math.ceil(deliveryCountLimit / 2))
 }
 
-/** Whether the range waits for a not-before time on the wall clock. Any other delay is a backoff on the monotonic clock. */
-function isNotBefore({ state, deliveryCount, isMoved }: RecordRange): boolean {
-  return state === DELAYED && (deliveryCount === 0 || isMoved)
+/** Whether a packed record waits for its key. */
+function isParked({ dueMs }: { readonly dueMs: number }): boolean {
+  return dueMs >= PARKED_MS
 }
 
-function isPackable(range: RecordRange): boolean {
-  return isBackoff(range) && range.reason === ''
-}
-
-function availableAgain(range: RecordRange): RecordRange {
+/** @param dueMs - Since when the range is due, on the steady clock; 0 makes it count as new. */
+function availableAgain(range: RecordRange, dueMs: number): RecordRange {
   const isMoved = range.isMoved && range.deliveryCount === 0 // See `hasStarted`.
-  return { ...range, state: AVAILABLE, memberId: '', dueMs: 0, isMoved }
+  return { ...range, state: AVAILABLE, memberId: '', dueMs, isMoved }
+}
+
+/** Joins the stored changes of records that were parked together. Only a coordinator of feature level 10 accepts that. */
+function joinPacked(changes: readonly RecordRange[]): RecordRange[] {
+  return Array.from({ length: Math.ceil(changes.length / PACKED_RUN_MAX) }, (_, index) =>
+    joinRanges(changes.slice(index * PACKED_RUN_MAX, (index + 1) * PACKED_RUN_MAX)),
+  ).flat()
 }
 
 function union(spans: readonly OffsetSpan[]): OffsetSpan[] {

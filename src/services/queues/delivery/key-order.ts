@@ -151,7 +151,7 @@ function rankOf(range: RecordRange): number {
 }
 
 /** A 53-bit hash of a key, built from CRC-32C and FNV-1a. Colliding keys share a queue, which still preserves their order. */
-function hashOf(key: Uint8Array): number {
+export function hashOf(key: Uint8Array): number {
   let hash = 0x811c9dc5
   for (const byte of key) hash = Math.imul(hash ^ byte, 0x01000193)
   return (crc32c(key, 0, key.length) >>> 0) * 2 ** 21 + (hash >>> 11)

@@ -5,6 +5,7 @@
  * if the member asked for one. The connection of a
  * forwarded session is on another broker, so such a session ends after a time without requests.
  */
+import type { PartitionTurns } from '../delivery/partition-turns.ts'
 import type { RequestContext } from '../../../broker/services.ts'
 import { DeadlineQueue } from '../../../coordinator/deadline-queue.ts'
 import type { ShareFailure } from '../delivery/acknowledgements.ts'
@@ -34,6 +35,8 @@ export interface SessionPartition {
   isChecked: boolean
   /** Since when the session has found the partition unavailable or searching, on the monotonic clock. Absent while it is neither. */
   undecidedSinceMs?: number | undefined
+  /** When the session last got records from the partition; see `PartitionTurns`. */
+  servedTurn?: number
 }
 
 export interface ShareSession {
@@ -47,6 +50,8 @@ export interface ShareSession {
   readonly isOpen: boolean
   /** Whether the last response told the member that another record is blocked behind a record that it holds. */
   isAwaited?: boolean
+  /** The order of the partitions of each priority. */
+  turns?: PartitionTurns[]
 }
 
 interface Entry extends ShareSession {

@@ -8,13 +8,8 @@
  * Data plane: a batch is sent as it is stored if that is not much larger than its locked records. Otherwise only those are sent.
  */
 import { throttleThreshold, type DeliveryWindow } from '../delivery/delivery-window.ts'
-import {
-  RecordState,
-  sizeOf,
-  SUSPECT,
-  type OffsetSpan,
-  type RecordRange,
-} from '../../../queue-model/record-ranges.ts'
+import { Choice } from '../delivery/fair-choice.ts'
+import { sizeOf, SUSPECT, type OffsetSpan, type RecordRange } from '../../../queue-model/record-ranges.ts'
 import type { LogSlice } from '../../../log/partition-log.ts'
 import type { ShareConfig } from '../../../metadata/config-share.ts'
 import {
@@ -31,6 +26,7 @@ import {
 } from '../../../records/batch-header.ts'
 import type { CodecSet } from '../../../records/compression/codec-set.ts'
 import { splitBatches } from '../../../records/fetched-batches.ts'
+import { jobNameOf } from '../../../records/job-names.ts'
 import { RecordError } from '../../../records/record-error.ts'
 import type { Attempts } from './attempts.ts'
 import type { BatchCache } from './batch-cache.ts'
@@ -65,6 +61,8 @@ const LAST_ATTEMPTS_MAX = 16
 export class Acquisition {
   readonly ranges: RecordRange[] = []
   readonly chunks: Uint8Array[] = []
+  /** The records that may be locked, unless suspects are. */
+  choice = new Choice()
   readonly #window: DeliveryWindow
   readonly #request: AcquireRequest
   readonly #config: ShareConfig
@@ -106,11 +104,17 @@ export class Acquisition {
     return this.#bytes
   }
 
+  /** Begins a pass over the log. Nothing may be locked yet. */
+  begin(choice: Choice): void {
+    this.choice = choice
+    this.#offset = 0
+  }
+
   /** The next offset to read from the log; null if no more records can be acquired. */
   get readOffset(): number | null {
     if (this.#isComplete() || this.#window.deliverable === null) return null
     if (this.#request.takesSuspects) return this.#window.findSuspect(this.#offset)
-    const offset = this.#window.findReadOffset(this.#offset)
+    const offset = this.#window.findChosenOffset(this.choice, this.#offset)
     // Return only an offset at or after the scan position. Otherwise a batch of which the delivery window tracks only a part would
     // be processed twice.
     return offset !== null && offset >= this.#offset ? offset : null
@@ -190,9 +194,14 @@ export class Acquisition {
     return (
       this.#isThrottled ||
       this.#awaitsNames ||
+      (!this.#request.takesSuspects && this.#hasChosenAll()) ||
       this.#recordCount >= this.#request.recordsMax ||
       this.#window.freeLockCount === 0
     )
+  }
+
+  #hasChosenAll(): boolean {
+    return !this.choice.takesNew && this.choice.takenDueCount >= this.choice.dueCount
   }
 
   /**
@@ -205,18 +214,17 @@ export class Acquisition {
     const { deliverable } = window
     const firstIndex = this.ranges.length
     for (let offset = span.startOffset; deliverable !== null;) {
-      const startOffset = deliverable.findFirst(
-        takesSuspects ? SUSPECT : RecordState.AVAILABLE,
-        offset,
-        span.endOffset,
-      )
+      const startOffset = takesSuspects
+        ? deliverable.findFirst(SUSPECT, offset, span.endOffset)
+        : this.choice.findFirst(deliverable, offset, span.endOffset)
       if (startOffset === null) break
       const whole = deliverable.at(startOffset)
       const range = { ...whole, startOffset, endOffset: Math.min(whole.endOffset, span.endOffset) }
       const throttledCount = this.#throttledCount(range)
       this.#isThrottled = throttledCount !== Infinity
       if (this.#isThrottled && this.#recordCount > 0) break
-      const wantedCount = isLimitExact ? recordsMax - this.#recordCount : Infinity
+      const chosenCount = takesSuspects ? Infinity : this.choice.countMax(range, startOffset)
+      const wantedCount = isLimitExact ? Math.min(recordsMax - this.#recordCount, chosenCount) : Infinity
       const isLast = this.#isLastAttempt(range)
       const lastCount = isLast ? LAST_ATTEMPTS_MAX - this.#lastAttemptCount : Infinity
       const count = fit(
@@ -225,11 +233,12 @@ export class Acquisition {
       )
       for (const locked of window.acquire(memberId, range, count)) {
         this.ranges.push(locked)
+        this.choice.take(range, sizeOf(locked))
         this.#recordCount += sizeOf(locked)
         if (isLast) this.#lastAttemptCount += sizeOf(locked)
       }
       this.#isThrottled ||= this.#lastAttemptCount >= LAST_ATTEMPTS_MAX
-      if (this.#isThrottled || count < sizeOf(range)) break
+      if (this.#isThrottled || count < Math.min(sizeOf(range), isLimitExact ? chosenCount : Infinity)) break
       offset = range.endOffset
     }
     return this.ranges.slice(firstIndex)
@@ -316,7 +325,19 @@ export function admitBatch(
     }
     if (order === null) window.admit(endOffset)
     else window.skip({ startOffset: window.nextOffset, endOffset })
+    if (window.limit !== null) learnKeys(window, span, indexed())
   }
+}
+
+/** Passes the keys of a batch's records in a span to the limit for each key. The key of a named job only places it. */
+export function learnKeys(window: DeliveryWindow, span: OffsetSpan, batch: IndexedBatch): void {
+  const keyOf = (offset: number): Uint8Array | null => {
+    const index = batch.indexOf(offset)
+    if (batch.offsetAt(index) !== offset) return null
+    const record = batch.recordAt(index)
+    return batch.hasNames && jobNameOf(record.headers) !== null ? null : record.key
+  }
+  window.learnKeys(span, keyOf, batch.maxTimestamp)
 }
 
 /**

@@ -318,7 +318,7 @@ export class JobNames {
     const { window } = this.#owner
     const dueMs = this.#withheld.get(offset)
     // Leave the delay alone if an operator has chosen another time.
-    if (!this.#withheld.delete(offset) || window.ranges.find(offset)?.dueMs !== dueMs) return false
+    if (!this.#withheld.delete(offset) || window.findJob(offset, 0)?.dueMs !== dueMs) return false
     window.delayJob(offset, 0)
     return true
   }

@@ -30,7 +30,7 @@ export async function readAhead(
   nowMs: number,
   isEnough: () => boolean,
 ): Promise<boolean> {
-  const isDone = (): boolean => window.freeWaitingCount === 0 || isEnough()
+  const isDone = (): boolean => window.freeWaitingCount === 0 || window.awaitsWrite || isEnough()
   for (let readCount = 0; readCount < READS_MAX; readCount++) {
     let startOffset = window.nextOffset
     const slice = isDone() ? null : await read(startOffset)

@@ -16,6 +16,7 @@ import {
   findSpan,
   RANGE_BYTES,
   RecordState,
+  spanOf,
   SUSPECT,
   type RecordRange,
 } from '../../../queue-model/record-ranges.ts'
@@ -31,6 +32,7 @@ import {
   Acquisition,
   batchesOf,
   hasRecordsToDeliver,
+  learnKeys,
   loadCodecs,
   type AcquireRequest,
 } from './acquisition.ts'
@@ -158,6 +160,7 @@ export class SharePartition {
   /** Whether the last acquisition reached its limit of reads before it found a record. */
   #hasStoppedEarly = false
   #wakeCount = 0
+  #keyConcurrency: number
   #wasUsed = true
   /** The packed retries that are charged to the broker's budget. */
   #chargedCount = 0
@@ -190,6 +193,7 @@ export class SharePartition {
     this.#ports = ports
     this.#options = options
     this.#window = window
+    this.#keyConcurrency = config().keyConcurrency
     this.#cache = new BatchCache(options.budgets.batches, ports.codecs, (offset, dueMs) =>
       window.isUnfinished(offset, dueMs),
     )
@@ -300,6 +304,16 @@ export class SharePartition {
     return this.#gate.isOpen() && this.#hasUnlockedRecords()
   }
 
+  /** Whether a record that has waited is ready. */
+  get hasDue(): boolean {
+    return (this.#window.deliverable?.dueCount ?? 0) > 0
+  }
+
+  /** Whether a new record may be ready. */
+  get hasNew(): boolean {
+    return this.#window.countNew(this.#visibleEndOffset()) > 0
+  }
+
   /** Whether records are ready, and only the rate limit holds them back. */
   get awaitsPermits(): boolean {
     return !this.#gate.isOpen() && !this.#options.config().isPaused && this.#hasUnlockedRecords()
@@ -320,7 +334,7 @@ export class SharePartition {
     return (
       this.#window.ranges.memoryBytes +
       this.#window.spans.all.length * RANGE_BYTES +
-      (this.#window.order?.memoryBytes ?? 0)
+      ((this.#window.order ?? this.#window.limit)?.memoryBytes ?? 0)
     )
   }
 
@@ -348,6 +362,12 @@ export class SharePartition {
   /** Called for each request that uses the partition. */
   use(consumer: Requester | null): void {
     this.#wasUsed = true
+    const { keyConcurrency } = this.#options.config()
+    if (keyConcurrency !== this.#keyConcurrency) {
+      // Another limit makes the parked records due.
+      this.#keyConcurrency = keyConcurrency
+      this.#followUp()
+    }
     if (consumer === null) return
     this.#deadLetters.noteConsumer(consumer)
     this.#deadLetters.start()
@@ -611,7 +631,7 @@ export class SharePartition {
       window.deliverable?.count(takesSuspects ? SUSPECT : RecordState.AVAILABLE) ?? 0
     if (window.expire()) this.#wake()
     this.forgetDeleted()
-    if (window.deliverable === null) await this.#readKeys()
+    if (window.unkeyedOffset !== null) await this.#readKeys()
     const source = {
       window,
       config: this.#options.config,
@@ -638,14 +658,19 @@ export class SharePartition {
     this.#window.fetchRecordsMax = request.recordsMax
     if (this.#window.expire()) this.#wake()
     try {
-      if (this.#window.deliverable === null) await this.#readKeys()
-      let readCount = 0
-      const readsMax = (): number => (acquisition.recordCount === 0 ? EMPTY_READS_MAX : READS_MAX)
-      while (readCount < readsMax() && (await this.#readInto(acquisition, request, readCount, nowMs)))
-        readCount++
+      if (this.#window.unkeyedOffset !== null) await this.#readKeys()
+      const newCount = this.#window.countNew(this.#visibleEndOffset())
+      const readCount = await this.#pass(acquisition, request, newCount, nowMs)
+      // The side that had the turn had no record after all, so try the other.
+      if (acquisition.recordCount === 0 && newCount > 0 && acquisition.choice.newCount < Infinity)
+        await this.#pass(acquisition, request, 0, nowMs)
+      if (acquisition.recordCount === 0 && this.#window.awaitsWrite) {
+        this.#hasStoppedEarly = true
+        await this.commit()
+      }
       // Every record read was skipped or delayed, but the log has more, so make waiting fetches try again.
-      if (readCount === EMPTY_READS_MAX && acquisition.recordCount === 0) this.#stopEarly()
-      else if (acquisition.recordCount > 0) this.#hasStoppedEarly = false
+      if (acquisition.recordCount > 0) this.#hasStoppedEarly = false
+      else if (readCount === EMPTY_READS_MAX || this.#hasStoppedEarly) this.#stopEarly()
     } catch (error) {
       // If earlier reads acquired records, deliver them and leave the error to the next fetch.
       if (acquisition.recordCount === 0) throw error
@@ -654,6 +679,26 @@ export class SharePartition {
       this.#followUp()
     }
     return acquisition
+  }
+
+  /** Locks the records of one fair choice, in offset order. @returns The number of reads. */
+  async #pass(
+    acquisition: Acquisition,
+    request: AcquireRequest,
+    newCount: number,
+    nowMs: number,
+  ): Promise<number> {
+    const window = this.#window
+    const { nextOffset } = window
+    if (!request.takesSuspects) acquisition.begin(window.choose(request.recordsMax, newCount))
+    let readCount = 0
+    const readsMax = (): number => (acquisition.recordCount === 0 ? EMPTY_READS_MAX : READS_MAX)
+    while (readCount < readsMax() && (await this.#readInto(acquisition, request, readCount, nowMs)))
+      readCount++
+    // If the log held only records that must wait, the new side has had its turn.
+    const wasSearched = acquisition.choice.takenNewCount === 0 && window.nextOffset > nextOffset
+    if (!request.takesSuspects) window.settle(acquisition.choice, newCount > 0 && !wasSearched && this.hasNew)
+    return readCount
   }
 
   /** @returns False if there is nothing more to read. */
@@ -668,6 +713,7 @@ export class SharePartition {
     let offset = acquisition.readOffset
     while (offset !== null && acquisition.takeCached(offset, nowMs)) offset = acquisition.readOffset
     if (offset === null || offset >= this.#visibleEndOffset()) return false
+    if (offset >= this.#window.nextOffset && this.#window.awaitsWrite) return false
     const recordCount = Math.min(request.recordsMax - acquisition.recordCount, this.#window.freeLockCount)
     const expectedBytes =
       this.#bytesPerRecord === null
@@ -718,20 +764,25 @@ export class SharePartition {
     }
   }
 
-  /** Reads the keys that key ordering still needs. A record that was deleted from the log is treated as having no key. */
+  /** Reads the keys that key ordering or the limit for each key still needs. A record that was deleted from the log is treated as having no key. */
   async #readKeys(): Promise<void> {
     this.forgetDeleted()
     let slice: Awaited<ReturnType<ReadBatches>> = null
     let [readOffset, readCount] = [0, 0]
-    while (readCount <= READS_MAX) {
-      const { order } = this.#window
-      const offset = order?.unkeyedOffset ?? null
-      if (order === null || offset === null) return
+    const window = this.#window
+    while (readCount <= READS_MAX && !window.awaitsWrite) {
+      const { order, unkeyedOffset: offset } = window
+      if (offset === null) return
       const isRead = slice !== null && readOffset <= offset && offset < slice.endOffset
       const batch = isRead ? findSpan(slice!.batches, offset) : this.#cache.find(offset)
-      if (batch?.has(offset) === true) order.learn(offset, batch.recordAt(batch.indexOf(offset)).key)
-      else if (isRead || offset < this.#options.partition.startOffset) order.learn(offset, null)
-      else {
+      if (batch?.has(offset) === true) {
+        if (order !== null) order.learn(offset, batch.recordAt(batch.indexOf(offset)).key)
+        // A batch from the cache may lack some of its records.
+        else learnKeys(window, batch.isWhole ? batch : spanOf(offset), batch)
+      } else if (isRead || offset < this.#options.partition.startOffset) {
+        if (order !== null) order.learn(offset, null)
+        else window.learnKeys(spanOf(offset), () => null, 0)
+      } else {
         readCount++
         slice = await this.#readBatches((readOffset = offset), READ_BYTES_MIN)
         if (slice === null) return
@@ -807,7 +858,10 @@ export class SharePartition {
       deadLetteredCount: this.#deadLetters.copiedCount,
       deadLetterError: this.#deadLetters.error,
       counts: this.#window.counts,
-      keyOrder: this.#window.order?.report ?? NOTHING_BLOCKED,
+      keyOrder: this.#window.order?.report ?? {
+        ...NOTHING_BLOCKED,
+        blockedCount: this.#window.limit?.parkedCount ?? 0,
+      },
       reachedLimit: (this.#reportedLimit = this.#findLimit()),
       attempts: this.#attempts.take(),
       cancellations: this.#cancellations.toStored(),

@@ -6,6 +6,7 @@
  */
 import { Turns } from '../../../base/turns.ts'
 import type { ShareFailure } from '../delivery/acknowledgements.ts'
+import { PartitionTurns } from '../delivery/partition-turns.ts'
 import type { RecordRange } from '../../../queue-model/record-ranges.ts'
 import type { RequestOf, ResponseInputOf } from '../../../protocol/apis.ts'
 import { errorCode } from '../../../protocol/errors.ts'
@@ -358,13 +359,13 @@ async function acquire(
     if (index > request.urgencyMax) return
     // Group the targets again, because an attempt can make a more urgent priority hold back the others.
     const some = targetsByPriority(call, targets)[index] ?? []
-    if ((await acquireInTurn(call, request, some, bytesMax)) > 0) return
+    const turns = ((call.session.turns ??= [])[index] ??= new PartitionTurns())
+    if ((await acquireInTurn(call, request, some, bytesMax, turns)) > 0) return
   }
 }
 
 /**
- * Acquires from the targets in round-robin order. Each request starts at a different partition, so that a busy one does not
- * starve the others.
+ * Acquires from the targets, in the order of their turns.
  *
  * @returns The number of locked records.
  */
@@ -373,14 +374,14 @@ async function acquireInTurn(
   request: Request,
   targets: readonly Target[],
   bytesMax: number,
+  turns: PartitionTurns,
 ): Promise<number> {
-  const { memberId, epoch } = call.session
+  const { memberId } = call.session
   const isLimitExact = request.shareAcquireMode === SHARE_ACQUIRE_MODES.recordLimit
   let recordCount = 0
   let bytes = 0
-  for (let step = 0; step < targets.length; step++) {
+  for (const target of turns.order(targets)) {
     if (recordCount >= request.maxRecords || (bytes > 0 && bytes >= bytesMax) || !isWaiting(call)) break
-    const target = targets[(epoch - 1 + step) % targets.length]!
     if (target.source?.mayHaveRecords !== true || target.failure !== SUCCESS) continue
     await acquireFrom(call, target, {
       memberId,
@@ -394,6 +395,7 @@ async function acquireInTurn(
     recordCount += target.acquisition?.recordCount ?? 0
     bytes += target.acquisition?.bytes ?? 0
     target.isEmpty = target.acquisition === null
+    if (target.acquisition !== null) turns.noteServed(target.wanted, target.acquisition.choice)
   }
   return recordCount
 }

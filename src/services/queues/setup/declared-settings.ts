@@ -4,7 +4,7 @@
  *
  * Invariants:
  * - A setting is stored only if it differs from its last declaration, so a restart undoes no change of an operator.
- * - Order, delays and dead letters are never turned off, and no priority is removed.
+ * - Order, the limit for each key, delays and dead letters are never turned off, and no priority is removed.
  */
 import { shareConfigShape } from '../../../metadata/config-share.ts'
 import { splitList, type ConfigEntries } from '../../../metadata/config-table.ts'
@@ -39,8 +39,9 @@ export function mergeDeclared(
   for (const [name, value] of given) {
     if (INITIAL_CONFIGS.includes(name) || name === PRIORITIES || turnsOff(stored, name, value)) continue
     const isSwitch = SAFETY_CONFIGS.includes(name) || name === QUEUE_CONFIGS.outcomes
+    const isWanted = name === QUEUE_CONFIGS.keyConcurrency ? Number(value) > 0 : isOn(value)
     const isDue =
-      declared === null ? isSwitch && isOn(value) && !isOn(stored.get(name)) : declared.get(name) !== value
+      declared === null ? isSwitch && isWanted && !isOn(stored.get(name)) : declared.get(name) !== value
     if (isDue) changes.set(name, value)
     record.set(name, value)
   }
@@ -72,6 +73,7 @@ export function declaredIn(stored: ConfigEntries): ConfigChanges {
 }
 
 export function turnsOff(stored: ConfigEntries, name: string, value: string | null): boolean {
+  if (name === QUEUE_CONFIGS.keyConcurrency) return Number(stored.get(name)) > 0 && Number(value) === 0
   return SAFETY_CONFIGS.includes(name) && isOn(stored.get(name)) && !isOn(value)
 }
 

@@ -23,6 +23,7 @@ import {
   OUTCOME_CONFIGS,
   QUEUE_CONFIGS,
   queueTopicConfigs,
+  restrictsKeys,
   RETAINING_GROUPS,
   RETAINING_GROUPS_MAX,
   TIERED,
@@ -259,7 +260,7 @@ class TopicPlanner {
     this.#request = request
     this.#given = new Map(request.topicConfigs.map(({ name, value }) => [name, value]))
     this.#changesTopics = changesTopics
-    const placement = isOn(settings.get(QUEUE_CONFIGS.orderByKey)) ? { [KEY_PLACEMENT]: 'refuse' } : {}
+    const placement = restrictsKeys(settings) ? { [KEY_PLACEMENT]: 'refuse' } : {}
     this.#defaults = entriesOf({ ...queueTopicConfigs([request.groupId]), ...placement })
   }
 

@@ -1,5 +1,5 @@
 /**
- * Refuses to add partitions to a topic of a queue with order per key, or with unfinished named jobs: a key or a name would move
+ * Refuses to add partitions to a topic of a queue with order or a limit per key, or with unfinished named jobs: a key or a name would move
  * while its older jobs are unfinished. Control plane.
  */
 import type { NodeParts } from '../../../broker/service.ts'
@@ -10,7 +10,13 @@ import { errorCode } from '../../../protocol/errors.ts'
 import type { PeerCall } from '../../../broker/calls/peer-call.ts'
 import type { QueueServices } from '../parts.ts'
 import { handleFindJobs } from '../requests/job-apis.ts'
-import { GROUP_RESOURCE, resourceOfKey, type ClusterImage } from '../../../metadata/cluster-image.ts'
+import { restrictsKeys } from '../../../queue-model/queue-configs.ts'
+import {
+  configsOf,
+  GROUP_RESOURCE,
+  resourceOfKey,
+  type ClusterImage,
+} from '../../../metadata/cluster-image.ts'
 import { isCopy } from '../../../metadata/mirrored-topics.ts'
 import { CONSUMER_OFFSETS_TOPIC } from '../../../metadata/topic-name.ts'
 import type { ShareCoordination } from '../leader/share-coordination.ts'
@@ -18,9 +24,9 @@ import { isHeldBy } from '../../groups/state/share/held-topics.ts'
 
 /** The error text for an ordered topic. It omits the queue's name, because the caller may not be authorized to describe the queue. */
 const ORDERED =
-  'a queue with share.key.order.enable reads it, and keys would move while their older jobs are unfinished. Let the queue empty, turn that setting off, add the partitions, and turn it on again'
+  'a queue with share.key.order.enable or share.key.concurrency reads it, and keys would move while their older jobs are unfinished. Let the queue empty, turn that setting off, add the partitions, and turn it on again'
 const UNKNOWN =
-  'a queue with share.key.order.enable may read it, and its coordinator is not available. Try again'
+  'a queue with share.key.order.enable or share.key.concurrency may read it, and its coordinator is not available. Try again'
 
 const NAMED =
   'a queue has unfinished jobs with names in it, and their names would move to other partitions. Let the named jobs finish or cancel them, and then add the partitions'
@@ -110,7 +116,7 @@ async function findOrderedTopics(
   names: readonly string[],
 ): Promise<Map<string, string>> {
   const groupIds = Array.from(image.configs.keys(), resourceOfKey).flatMap(({ type, name }) =>
-    type === GROUP_RESOURCE && shares.configOf(name).ordersByKey ? [name] : [],
+    type === GROUP_RESOURCE && restrictsKeys(configsOf(image, { type, name })) ? [name] : [],
   )
   const subscriptions = await Promise.all(groupIds.map((groupId) => shares.topicIdsOf(groupId)))
   const orderedIds = new Set(subscriptions.flat())

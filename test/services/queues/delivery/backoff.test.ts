@@ -12,12 +12,16 @@ import { ACKNOWLEDGE_TYPES } from '../../../../src/protocol/messages/share-ackno
 const BACKOFF_MS = 60_000
 const { accept, release } = ACKNOWLEDGE_TYPES
 
-function start(recordCount: number) {
+function start(recordCount: number, freeRetryCount: number) {
   const time = { nowMs: 0 }
   const config = { ...resolveConfigs(shareConfigShape, []), retryBackoffMs: BACKOFF_MS }
   // The clocks tick at different moments, as real ones do.
   const clock = { monotonicMs: () => time.nowMs, wallTimeMs: () => Math.floor(time.nowMs + 0.5) }
-  const window = new DeliveryWindow({ clock, config: () => config }, 0, [])
+  const window = new DeliveryWindow(
+    { clock, config: () => config, freeRetryCount: () => freeRetryCount },
+    0,
+    [],
+  )
   window.admit(recordCount)
   const stored = new RecordRanges()
   /** Gives every deliverable record its verdict. @returns Their number. */
@@ -41,18 +45,17 @@ function start(recordCount: number) {
   return { time, window, stored, work }
 }
 
-it('keeps records that fail one after another in few ranges, at most a sixteenth late', () => {
-  const { time, window, stored, work } = start(20_000)
-  expect(work(() => release)).toBe(20_000)
-  expect(window.freeWaitingCount).toBeGreaterThan(8000)
-  expect(stored.all.length).toBeLessThanOrEqual(window.ranges.all.length)
-  const { dueMs } = window.ranges.all.at(-1)!
-  expect(dueMs - time.nowMs).toBeGreaterThanOrEqual(BACKOFF_MS)
-  expect(dueMs - time.nowMs).toBeLessThanOrEqual((BACKOFF_MS * 17) / 16 + 1)
+it('packs every retry from the first on, with its exact time', () => {
+  for (const count of [1, 20_000]) {
+    const { time, window, stored, work } = start(count, Infinity)
+    expect(work(() => release)).toBe(count)
+    expect([window.ranges.all, stored.all, stored.retries.count]).toEqual([[], [], count])
+    expect(window.findJob(count - 1, 0)!.dueMs).toBe(Math.ceil(time.nowMs + BACKOFF_MS))
+  }
 })
 
-it('bounds the ranges when every other record fails, and delivers the rest after the backoff', () => {
-  const { time, window, work } = start(22_000)
+it('beyond the budget, bounds the ranges when every other record fails, and delivers the rest after the backoff', () => {
+  const { time, window, work } = start(22_000, 0)
   let failedCount = 0
   const firstCount = work((offset) => (offset % 2 === 0 ? (failedCount++, release) : accept))
   expect(window.ranges.all.length).toBeLessThanOrEqual(WAITING_RECORDS_MAX + 250)

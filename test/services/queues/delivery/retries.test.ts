@@ -205,7 +205,6 @@ it('at the limit on packed retries, holds newer jobs back with a health note, an
     true,
     [expect.stringContaining('the limit on jobs that wait for a retry')],
   ])
-  // The delays are under two hours, but at the limit each is rounded up by as much as a sixteenth.
   world.time.nowMs += 3 * HOUR_MS
   const ran = []
   for (let round = 0; round < 20; round++) world.work((offset) => (ran.push(offset), null))
@@ -230,12 +229,73 @@ it('Q7: puts packed retries back in line when key ordering is turned on', () => 
   ).toEqual([RecordState.DELAYED, 0, 'keys'])
 })
 
-it('waits at most a whole backoff after the wall clock has gone back', () => {
+it.each([HOUR_MS, -HOUR_MS])('a step of the wall clock by %i ms moves no backoff', (stepMs) => {
+  for (const ordersByKey of [false, true])
+    for (const delayMs of [-1, 5000]) {
+      const world = start({ retryBackoffMs: 5000, ordersByKey })
+      world.fill(100, () => delayMs)
+      world.time.wallLeadMs += stepMs
+      const dueCountAt = (nowMs) => (
+        (world.time.nowMs = nowMs),
+        world.window.expire(),
+        world.window.ranges.dueCount
+      )
+      expect(world.window.findJob(0, 0).dueMs).toBe(world.clock.wallTimeMs() + 5000)
+      expect([dueCountAt(4999), dueCountAt(5000)]).toEqual([0, 100])
+    }
+})
+
+it('a new leader waits at most a whole backoff if its clock is behind', () => {
   const world = start({ retryBackoffMs: 5000 })
   world.fill(2000, () => -1)
   world.time.wallLeadMs -= HOUR_MS
+  world.failOver()
+  expect(world.window.findJob(0, 0).dueMs).toBe(world.clock.wallTimeMs() + 5000)
+})
+
+it('Q13: a packed retry keeps its last error through failovers, until its next delivery', () => {
+  const world = start({ retryBackoffMs: 5000 })
+  world.window.admit(600)
+  world.window.acquire('a', ALL, Infinity)
+  const errors = Array.from({ length: 600 }, (_, offset) => `error ${offset}`)
+  for (const [offset, reason] of errors.entries())
+    world.window.acknowledge('a', [
+      { firstOffset: offset, lastOffset: offset, acknowledgeTypes: [RELEASE], reason },
+    ])
+  for (let round = 0; round < 3; round++) {
+    world.window.expire()
+    expect(
+      [world.window.ranges.all, errors.map((_, offset) => world.window.findJob(offset, 0).reason)],
+      'Q13',
+    ).toEqual([[], errors])
+    world.write()
+    world.failOver()
+  }
   world.window.expire()
-  expect(world.window.ranges.retries.dueMs).toBe(world.clock.wallTimeMs() + 5000)
+  world.time.nowMs += 5000
+  world.window.fetchRecordsMax = 600
+  world.window.expire()
+  expect(world.window.acquire('a', ALL, Infinity).map(({ reason }) => reason)).toEqual(errors)
+})
+
+it('findEarliest() agrees with a sort', () => {
+  const random = new Prng(seed, 'earliest')
+  for (let round = 0; round < 50; round++) {
+    const spreadMs = random.pick([3, 100, 100_000])
+    const retries = Array.from({ length: 1 + random.below(3000) }, (_, offset) => ({
+      offset,
+      dueMs: random.below(spreadMs),
+      deliveryCount: 1,
+      isSuspect: false,
+      isMoved: false,
+    }))
+    const table = new PackedRetries()
+    table.set({ startOffset: 0, endOffset: retries.length }, retries)
+    const [count, nowMs] = [1 + random.below(400), random.below(spreadMs)]
+    const timesOf = (some) => some.map(({ dueMs }) => dueMs).sort((a, b) => a - b)
+    const due = timesOf(retries).filter((dueMs) => dueMs <= nowMs)
+    expect(timesOf(table.findEarliest(count, nowMs))).toEqual(due.slice(0, count))
+  }
 })
 
 it('reads the golden bytes, and accepts changed bytes only if they are consistent', () => {

@@ -9,6 +9,7 @@
  *
  * Methods reject with `CoordinatorFailure`, whose error applies to the whole group.
  */
+import { PACKED_RUN_MAX } from '../../../../queue-model/packed-retries.ts'
 import { assert } from '../../../../base/assert.ts'
 import { isSameBytes } from '../../../../bytes/is-same-bytes.ts'
 import { ZERO_UUID } from '../../../../bytes/uuid.ts'
@@ -298,7 +299,8 @@ function stateFailure(error: ErrorName): CoordinatorFailure {
 
 function isWellFormed(range: RecordRange): boolean {
   const { startOffset, endOffset, state, dueMs, deliveryCount, isMoved } = range
-  const isRetry = endOffset === startOffset + 1 && deliveryCount >= (isMoved ? 0 : 1) && dueMs >= 0
+  const isRetry =
+    endOffset <= startOffset + PACKED_RUN_MAX && deliveryCount >= (isMoved ? 0 : 1) && dueMs >= 0
   const isKnownState =
     (state >= RecordState.AVAILABLE && state <= RecordState.FINISHED) ||
     state === RecordState.CANCELLED ||
