@@ -1,5 +1,5 @@
 import { expect, it } from 'vitest'
-import { findViolations, runWithKills } from './queue-kills.ts'
+import { countMostOfKey, findViolations, runWithKills } from './queue-kills.ts'
 
 it(
   'a queue with twenty workers survives kills of workers and of its leader',
@@ -7,6 +7,15 @@ it(
   async () => {
     const { sentCount, letters } = await runWithKills({ processCount: 4, kills: ['leader'] })
     expect(letters.length).toBeGreaterThanOrEqual(sentCount / 50)
+  },
+)
+
+it(
+  'Q16: a limit for each key holds through kills of workers and of the leader',
+  { timeout: 600_000 },
+  async () => {
+    const { deliveries } = await runWithKills({ processCount: 4, kills: ['leader'], keyConcurrency: 2 })
+    expect(countMostOfKey(deliveries), 'Q16').toBe(2)
   },
 )
 

@@ -1,6 +1,7 @@
 /**
  * Twenty workers share one partition while workers and brokers are killed with SIGKILL. Afterwards the workers' reports must show:
  * every record was accepted or dead-lettered, no record had two live locks, and no confirmed acceptance was delivered again.
+ * With `keyConcurrency`, no key had more live locks than that.
  */
 import { join } from 'node:path'
 import { expect, onTestFinished } from 'vitest'
@@ -12,6 +13,7 @@ import { temporaryDirectory } from '../support/temp-directory.ts'
 
 const WORKERS = 20
 const RECORDS_PER_STEP = 200
+const KEY_COUNT = 4
 const WAIT_MS = 120_000
 
 /** Reports each event before acting on it. `process.hrtime` is one clock for all processes. */
@@ -37,7 +39,7 @@ for (let index = 0; index < Number(count); index++) {
 }`
 
 /** @param kills - For each round, the broker to kill: the `leader` of the partition or the `coordinator` of the group. */
-export async function runWithKills({ processCount, kills }) {
+export async function runWithKills({ processCount, kills, keyConcurrency = 0 }) {
   const cluster = await ClusterProcesses.forTest({
     directory: temporaryDirectory('queue-kills'),
     settings: { 'offsets.topic.num.partitions': '3', 'group.share.min.record.lock.duration.ms': '1000' },
@@ -57,6 +59,7 @@ export async function runWithKills({ processCount, kills }) {
     lockDurationMs: 3000,
     retryBackoffMs: 20,
     deadLetterTopic: 'dead',
+    keyConcurrency,
   })
 
   const processes = []
@@ -82,7 +85,11 @@ export async function runWithKills({ processCount, kills }) {
     const seen = worker.outLines.length
     do {
       await producer.sendAll(
-        Array.from({ length: RECORDS_PER_STEP }, () => ({ topic: 'jobs', value: 'job' })),
+        Array.from({ length: RECORDS_PER_STEP }, (_, index) => ({
+          topic: 'jobs',
+          key: `${index % KEY_COUNT}`,
+          value: 'job',
+        })),
       )
       sentCount += RECORDS_PER_STEP
       await until(
@@ -121,6 +128,31 @@ export async function runWithKills({ processCount, kills }) {
     [],
   )
   return { sentCount, deliveries, letters }
+}
+
+/**
+ * The most handlers of one key that ran at once. Only deliveries with a confirmed verdict count, because the lock of another may
+ * have ended before its handler.
+ */
+export function countMostOfKey(deliveries) {
+  const lastCounts = new Map()
+  for (const { offset, deliveryCount } of deliveries)
+    lastCounts.set(offset, Math.max(lastCounts.get(offset) ?? 0, deliveryCount))
+  // Acknowledging a finished record succeeds, so an acceptance shows a live lock only in the record's last delivery.
+  const steps = deliveries
+    .filter(
+      ({ offset, deliveryCount, accepted }) =>
+        accepted !== undefined && deliveryCount === lastCounts.get(offset),
+    )
+    .flatMap(({ offset, started, succeeded }) => [
+      { key: offset % KEY_COUNT, time: started, step: 1 },
+      { key: offset % KEY_COUNT, time: succeeded, step: -1 },
+    ])
+  const running = new Array(KEY_COUNT).fill(0)
+  let most = 0
+  for (const { key, step } of steps.sort((a, b) => a.time - b.time || a.step - b.step))
+    most = Math.max(most, (running[key] += step))
+  return most
 }
 
 /** @returns `{ offset, deliveryCount, [event]: time }` for each delivery to one process. */

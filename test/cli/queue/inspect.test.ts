@@ -242,6 +242,17 @@ it('creates a queue with priorities and outcomes, and shows the name, priority a
   expect((await millrace('queue delete ranked --yes')).err).toMatch(/ranked-priority-low.*ranked-outcomes/)
 })
 
+it('sets the limit for each key with options and with apply', async () => {
+  const limit = async () => (await json('queue describe tenants'))[0].settings.keyConcurrency
+  await millrace('queue create tenants -p 1 --key-concurrency 3')
+  expect((await millrace('queue describe tenants -o table')).out).toMatch(/Key concurrency +3/)
+  expect((await millrace('queue configure tenants --order-by-key')).err).toContain('together with orderByKey')
+  await millrace('apply -f -', 'queues:\n  - name: tenants\n    keyConcurrency: 5\n')
+  expect(await limit()).toBe(5)
+  await millrace('queue configure tenants --no-key-concurrency')
+  expect(await limit()).toBe(0)
+})
+
 it('selects each error by the text that --by-error prints', async () => {
   await millrace('queue create shown -p 1')
   await addLetters('shown', ['\u001b[31mred\u001b[0m', 'padded \n at line 1', 'a\tb'])

@@ -20,6 +20,9 @@ import {
 
 type Ranges = Omit<RecordRanges, 'set'>
 
+/** The most that a side can be owed, in records. It bounds the burst after a time in which the side could not be served. */
+const LEAD_MAX = 2000
+
 /** The records that one pass over the log may lock. */
 export class Choice {
   /** How many due records were chosen. */
@@ -107,6 +110,7 @@ export class FairChoice {
     const takenCount = takenDueCount + takenNewCount
     if (takenCount === 0) return
     this.#lead += takenDueCount - takenNewCount
+    this.#lead = Math.max(-LEAD_MAX, Math.min(LEAD_MAX, this.#lead))
     if (!hasDue || dueCount + newCount === Infinity) this.#lead = Math.max(0, this.#lead)
     if (!hasNew) this.#lead = Math.min(0, this.#lead)
     const isShort = takenDueCount < dueCount || (hasNew && newCount > 0 && takenNewCount === 0)

@@ -109,6 +109,15 @@ export class ShareCoordination {
     return config
   }
 
+  /** Like `configOf`, but looks the group up once for each image, because a fetch reads the settings dozens of times. */
+  #configReader(groupId: string): () => ShareConfig {
+    let [image, config] = [this.#parts.image(), this.configOf(groupId)]
+    return () => {
+      if (image !== this.#parts.image()) [image, config] = [this.#parts.image(), this.configOf(groupId)]
+      return config
+    }
+  }
+
   /** The priorities of a queue that can hold jobs, because their topics exist. */
   prioritiesOf(groupId: string): string[] {
     const { topicsByName } = this.#parts.image()
@@ -225,7 +234,7 @@ export class ShareCoordination {
       partition,
       leaderEpoch,
       ownerId,
-      config: () => this.configOf(groupId),
+      config: this.#configReader(groupId),
       nextOffset,
       ranges,
       spans,

@@ -161,8 +161,8 @@ export const QUEUE_CONTROL_BUGS: readonly PlantedBug[] = [
   {
     id: 'moved-retry-keeps-backoff',
     file: 'src/services/queues/delivery/delivery-window.ts',
-    find: '(deliveryCount === 0 || isMoved)',
-    replace: 'deliveryCount === 0',
+    find: 'retry.isMoved ? PARKED_MS - 1 : limitMs',
+    replace: 'limitMs',
     what: 'a postponed retry is taken for a backoff',
     breaks: ['Q10'],
     scenarios: [],

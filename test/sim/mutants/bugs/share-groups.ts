@@ -14,7 +14,72 @@ const orderedRuns = { test: { ...randomRuns.test, name: 'accounts for every job'
 const ORDER = 'src/services/queues/delivery/key-order.ts'
 const JOBS = 'test/sim/scenarios/services/queues/share-jobs.test.ts'
 
+const FAIR = 'test/sim/scenarios/services/queues/fair-choice.test.ts'
+const CHOICE = 'src/services/queues/delivery/fair-choice.ts'
+const LIMIT = 'src/services/queues/delivery/key-limit.ts'
+const LIMITED = 'test/sim/scenarios/services/queues/key-concurrency.test.ts'
+
 export const SHARE_GROUP_BUGS: readonly PlantedBug[] = [
+  {
+    id: 'share-lead-forgotten',
+    file: CHOICE,
+    find: 'this.#lead += takenDueCount - takenNewCount',
+    replace: '',
+    what: 'with fetches of one record, postponed jobs starve new ones',
+    breaks: ['Q15'],
+    scenarios: [],
+    catcher: { test: { file: FAIR, name: 'Q15: due and new jobs share' } },
+  },
+  {
+    id: 'share-due-by-offset',
+    file: CHOICE,
+    find: 'due.sort((a, b) => a.dueMs - b.dueMs)',
+    replace: 'due',
+    what: 'due jobs with low offsets overtake those that have waited longer',
+    breaks: ['Q15'],
+    scenarios: [],
+    catcher: { test: { file: FAIR, name: 'Q15: due and new jobs share' } },
+  },
+  {
+    id: 'share-short-response-ignored',
+    file: CHOICE,
+    find: 'Math.min(wantedCount, this.#reach)',
+    replace: 'wantedCount',
+    what: 'responses that are cut short always leave out the same due jobs',
+    breaks: ['Q15'],
+    scenarios: [],
+    catcher: { test: { file: 'test/services/queues/delivery/fair-choice.test.ts', name: 'Q15' } },
+  },
+  {
+    id: 'share-partitions-plain-turns',
+    file: 'src/services/queues/delivery/partition-turns.ts',
+    find: 'Number(isLast(a)) - Number(isLast(b))',
+    replace: '0',
+    what: 'the side that fills more partitions gets most deliveries',
+    breaks: ['Q15'],
+    scenarios: [],
+    catcher: { test: { file: FAIR, name: 'Q15: the shares hold' } },
+  },
+  {
+    id: 'share-key-limit-forgets-locks',
+    file: WINDOW,
+    find: 'new KeyLimit(count, this.#ranges.all,',
+    replace: 'new KeyLimit(count, this.#ranges.all.filter(({ state }) => state === AVAILABLE),',
+    what: 'a new leader does not count the running jobs of a key',
+    breaks: ['Q16'],
+    scenarios: [],
+    catcher: { test: { ...randomRuns.test, name: 'Q16' } },
+  },
+  {
+    id: 'share-key-limit-one-more',
+    file: LIMIT,
+    find: 'while (key.placeCount < this.limit &&',
+    replace: 'while (key.placeCount <= this.limit &&',
+    what: 'the end of a job lets two more of its key run',
+    breaks: ['Q16'],
+    scenarios: [],
+    catcher: { test: { file: LIMITED, name: 'Q16: a busy key' } },
+  },
   {
     id: 'share-state-outlives-truncation',
     file: 'src/services/groups/state/share/share-states.ts',
@@ -83,7 +148,7 @@ export const SHARE_GROUP_BUGS: readonly PlantedBug[] = [
   {
     id: 'share-locks-forgotten-at-failover',
     file: WINDOW,
-    find: 'this.#place(range.state === ACQUIRED ? { ...range, dueMs } : this.#loaded(range))',
+    find: 'this.#place(range.state === ACQUIRED ? { ...range, dueMs } : loaded(range))',
     replace: 'this.#place(range)',
     what: 'a new leader treats the stored locks as expired',
     breaks: ['Q2'],
@@ -185,7 +250,7 @@ export const SHARE_GROUP_BUGS: readonly PlantedBug[] = [
   {
     id: 'share-delay-not-stored',
     file: WINDOW,
-    find: 'if (range.state === ACQUIRED) return { ...range, dueMs: 0 }',
+    find: 'if (range.state === ACQUIRED || range.state === AVAILABLE) return { ...range, dueMs: 0 }',
     replace: 'return { ...range, dueMs: 0 }',
     what: 'the end of a delay is not stored, so a new leader delivers the record early',
     breaks: ['Q5'],

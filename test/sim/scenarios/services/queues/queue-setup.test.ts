@@ -437,3 +437,13 @@ it('finds redriven names after partitions were added', async () => {
   await run(jobs.redrive())
   expect(await addAll(open())).toMatchObject(Array(6).fill({ duplicate: true }))
 })
+
+it('refuses keyConcurrency until the upgrade is finalized, because a broker of 0.8.0 would ignore it', async () => {
+  const { run, admin, open, settingsOf } = await start({ isFinalized: false })
+  const refusal = /keyConcurrency.*needs feature level 10/
+  await expect(run(admin.createQueue('q', { keyConcurrency: 2 }))).rejects.toThrow(refusal)
+  await run(admin.createQueue('q'))
+  await expect(run(admin.configureQueue('q', { keyConcurrency: 2 }))).rejects.toThrow(refusal)
+  await expect(run(open({ keyConcurrency: 2 }).run(() => undefined))).rejects.toThrow(refusal)
+  expect((await settingsOf()).keyConcurrency).toBe(0)
+})
