@@ -6,6 +6,7 @@
  */
 import { Turns } from '../../../base/turns.ts'
 import type { ShareFailure } from '../delivery/acknowledgements.ts'
+import { PartitionTurns } from '../delivery/partition-turns.ts'
 import type { RecordRange } from '../../../queue-model/record-ranges.ts'
 import type { RequestOf, ResponseInputOf } from '../../../protocol/apis.ts'
 import { errorCode } from '../../../protocol/errors.ts'
@@ -119,7 +120,7 @@ export async function handleShareFetch(
       FEATURE_BITS.readsReceived |
       (yields(request, context) ? FEATURE_BITS.yields : 0) |
       (config.storesOutcomes ? FEATURE_BITS.storesOutcomes : 0) |
-      (config.ordersByKey ? FEATURE_BITS.limitsKeys : 0),
+      (config.ordersByKey || config.keyConcurrency > 0 ? FEATURE_BITS.limitsKeys : 0),
     priorities: priorities.length === 1 ? '' : priorities.join(),
     retryBackoffMs: config.retryBackoffMs,
     retryBackoffMaxMs: config.retryBackoffMsMax,
@@ -370,13 +371,13 @@ async function acquire(
     if (index > request.urgencyMax) return
     // Group the targets again, because an attempt can make a more urgent priority hold back the others.
     const some = targetsByPriority(call, targets)[index] ?? []
-    if (await acquireInTurn(call, request, some, bytesMax)) return
+    const turns = ((call.session.turns ??= [])[index] ??= new PartitionTurns())
+    if (await acquireInTurn(call, request, some, bytesMax, turns)) return
   }
 }
 
 /**
- * Acquires from the targets in round-robin order. Each request starts at a different partition, so that a busy one does not
- * starve the others.
+ * Acquires from the targets, in the order of their turns.
  *
  * @returns Whether a record was locked, or waits for a free slot.
  */
@@ -385,17 +386,17 @@ async function acquireInTurn(
   request: Request,
   targets: readonly Target[],
   bytesMax: number,
+  turns: PartitionTurns,
 ): Promise<boolean> {
-  const { memberId, epoch } = call.session
+  const { memberId } = call.session
   const isOurs = request.workerState !== WORKER_STATES.unknown
   const freeSlotCount = isOurs ? request.freeSlots : Infinity
   let recordsMax = request.maxRecords
   const isLimitExact = request.shareAcquireMode === SHARE_ACQUIRE_MODES.recordLimit
   let recordCount = 0
   let bytes = 0
-  for (let step = 0; step < targets.length; step++) {
+  for (const target of turns.order(targets)) {
     if (recordCount >= recordsMax || (bytes > 0 && bytes >= bytesMax) || !isWaiting(call)) break
-    const target = targets[(epoch - 1 + step) % targets.length]!
     if (target.source?.mayHaveRecords !== true || target.failure !== SUCCESS) continue
     await acquireFrom(call, target, {
       memberId,
@@ -411,6 +412,7 @@ async function acquireInTurn(
     bytes += target.acquisition?.bytes ?? 0
     target.isEmpty = target.acquisition === null && !target.hasMetLastAttempt
     if (target.hasMetLastAttempt) recordsMax = Math.min(recordsMax, freeSlotCount)
+    if (target.acquisition !== null) turns.noteServed(target.wanted, target.acquisition.choice)
   }
   return recordCount > 0 || recordsMax < request.maxRecords
 }
