@@ -111,9 +111,17 @@ export interface RunConfig<K, V> extends Pick<QueueRunOptions<K, V>, 'onError' |
 export type ReportedSettings = Partial<
   Pick<
     QueueSettings,
-    'priorities' | 'outcomes' | 'retryBackoffMs' | 'retryBackoffMaxMs' | 'retryJitterPercent'
+    | 'priorities'
+    | 'outcomes'
+    | 'retryBackoffMs'
+    | 'retryBackoffMaxMs'
+    | 'retryJitterPercent'
+    | 'deliveryLimit'
   >
->
+> & {
+  /** Whether the queue has `orderByKey` or `keyConcurrency`. */
+  readonly limitsKeys?: boolean
+}
 
 /** How a worker creates its queue again. */
 export interface WorkerSetup {

@@ -694,6 +694,8 @@ function settingsOf(response: ResponseOf<'ShareFetch'>): ReportedSettings | null
   return {
     priorities: priorities === '' ? [] : priorities.split(','),
     outcomes: (features & FEATURE_BITS.storesOutcomes) !== 0,
+    limitsKeys: (features & FEATURE_BITS.limitsKeys) !== 0,
+    ...(response.deliveryLimit > 0 && { deliveryLimit: response.deliveryLimit }),
     retryBackoffMs,
     retryBackoffMaxMs,
     retryJitterPercent,

@@ -53,9 +53,16 @@ export const BACKLOG_BITS = {
  * Bits of Millrace's `features` field:
  * - `postpones`: the broker honours `ATTEMPT_USES.unused`.
  * - `yields`: a waiting fetch returns as soon as another request arrives on its connection.
- * - `hasSettings`: the response has the queue's settings, one of which is the bit `storesOutcomes`.
+ * - `hasSettings`: the response has the queue's settings, among them the bit `storesOutcomes`.
+ * - `limitsKeys`: the queue limits how many records of one key are locked at a time.
  */
-export const FEATURE_BITS = { postpones: 1, yields: 2, hasSettings: 4, storesOutcomes: 8 } as const
+export const FEATURE_BITS = {
+  postpones: 1,
+  yields: 2,
+  hasSettings: 4,
+  storesOutcomes: 8,
+  limitsKeys: 16,
+} as const
 
 /** Special values of Millrace's `urgency` field, which is otherwise the index of a priority. */
 export const URGENCY = { noPriorities: -1, noneReady: 127 } as const
@@ -132,6 +139,7 @@ export const ShareFetchResponse = message(
     retryBackoffMs: int32({ tag: OWN_TAG_FIRST + 5, ignorable: true, fallback: 1000 }),
     retryBackoffMaxMs: int32({ tag: OWN_TAG_FIRST + 6, ignorable: true, fallback: 300_000 }),
     retryJitterPercent: int8({ tag: OWN_TAG_FIRST + 7, ignorable: true, fallback: 0 }),
+    deliveryLimit: int32({ tag: OWN_TAG_FIRST + 8, ignorable: true, fallback: 0 }), // 0 if it is not reported
   },
 )
 export type ShareFetchResponse = Infer<typeof ShareFetchResponse>

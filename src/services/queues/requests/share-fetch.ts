@@ -112,11 +112,13 @@ export async function handleShareFetch(
       FEATURE_BITS.hasSettings |
       FEATURE_BITS.postpones |
       (yields(request, context) ? FEATURE_BITS.yields : 0) |
-      (config.storesOutcomes ? FEATURE_BITS.storesOutcomes : 0),
+      (config.storesOutcomes ? FEATURE_BITS.storesOutcomes : 0) |
+      (config.ordersByKey ? FEATURE_BITS.limitsKeys : 0),
     priorities: priorities.length === 1 ? '' : priorities.join(),
     retryBackoffMs: config.retryBackoffMs,
     retryBackoffMaxMs: config.retryBackoffMsMax,
     retryJitterPercent: config.retryJitterPercent,
+    deliveryLimit: deliveryCountLimit,
   }
 }
 
