@@ -2,7 +2,7 @@
  * What a worker knows of the most urgent ready record at each of its brokers, in a queue with priorities. This class does no I/O.
  *
  * Invariant (docs/development/jobs-design.md J13): a worker's first slots, and a slot that a slow handler has freed, go to a lower
- * priority only after every other broker has reported since. A broker that does not report is waited for only briefly.
+ * priority only after every other broker has reported since. A freed slot waits for that at most `WAIT_SHARE` of its handler's time.
  */
 import type { Clock } from '../../env/index.ts'
 import { URGENCY } from '../../protocol/messages/share-fetch.ts'
@@ -13,6 +13,8 @@ const REPORT_MS = 1_000
 const FIRST_REPORT_MS = 2_000
 /** The shortest handler whose slot waits for new reports, in ms. After a faster one, the round trip would cost too much throughput. */
 const SLOW_HANDLER_MS = 150
+/** The longest wait of a freed slot for reports, as a fraction of its handler's time. It bounds what a slow broker costs. */
+const WAIT_SHARE = 1 / 5
 /** A waiting probe returns when a record becomes ready. This allows for its response being on the way, in ms. */
 const PROBE_LAG_MS = 5
 /** The longest wait of a probe while slow handlers free slots, in ms. The broker can then be asked again when the next one ends. */
@@ -54,8 +56,8 @@ export class Urgencies {
   readonly #clock: Clock
   readonly #wake: () => void
   readonly #reports = new Map<object, Report>()
-  /** When slow handlers ended during the last `REPORT_MS`, oldest first. */
-  readonly #freedAtMs: number[] = []
+  /** When slow handlers ended during the last `REPORT_MS`, oldest first, and until when their slots wait for reports. */
+  readonly #freed: { readonly atMs: number; readonly untilMs: number }[] = []
   #hasPriorities = false
 
   constructor(clock: Clock, wake: () => void) {
@@ -98,27 +100,31 @@ export class Urgencies {
         untilMs: nowMs + REPORT_MS,
         isWatched: false,
       })
-    if (urgency !== before?.urgency || before.sentMs < (this.#freedAtMs.at(-1) ?? 0)) this.#wake()
+    if (urgency !== before?.urgency || before.sentMs < Math.max(0, this.#lastFreedMs)) this.#wake()
   }
 
   noteFreed(handlerMs: number): void {
     if (!this.#hasPriorities || handlerMs < SLOW_HANDLER_MS) return
     const nowMs = this.#clock.monotonicMs()
-    while ((this.#freedAtMs[0] ?? nowMs) < nowMs - REPORT_MS) this.#freedAtMs.shift()
-    this.#freedAtMs.push(nowMs)
+    while ((this.#freed[0]?.atMs ?? nowMs) < nowMs - REPORT_MS) this.#freed.shift()
+    this.#freed.push({ atMs: nowMs, untilMs: nowMs + Math.floor(handlerMs * WAIT_SHARE) })
+  }
+
+  get #lastFreedMs(): number {
+    return this.#freed.at(-1)?.atMs ?? -Infinity
   }
 
   /** Whether a slow handler has ended since the session last asked its broker. */
   needsReport(session: object): boolean {
     const sentMs = this.#reports.get(session)?.sentMs ?? -Infinity
-    return sentMs !== -Infinity && sentMs < (this.#freedAtMs.at(-1) ?? -Infinity)
+    return sentMs !== -Infinity && sentMs < this.#lastFreedMs
   }
 
   /** Notes that the session sends a probe. @returns How long the probe may wait, which is at most `waitMs`. */
   watch(session: object, waitMs: number): number {
     const report = this.#reports.get(session)
     if (report !== undefined) report.isWatched = true
-    const isBusy = this.#clock.monotonicMs() - (this.#freedAtMs.at(-1) ?? -Infinity) < REPORT_MS
+    const isBusy = this.#clock.monotonicMs() - this.#lastFreedMs < REPORT_MS
     return isBusy ? Math.min(waitMs, PROBE_WAIT_MS) : waitMs
   }
 
@@ -135,13 +141,17 @@ export class Urgencies {
       }
       const isWatched = report.isWatched && report.sentMs !== -Infinity
       const knownMs = isWatched ? Math.max(report.sentMs, nowMs - PROBE_LAG_MS) : report.sentMs
-      const isBehind = knownMs < (this.#freedAtMs.at(-1) ?? -Infinity)
+      const isBehind = knownMs < this.#lastFreedMs
       urgencyMax = Math.min(urgencyMax, report.urgency)
       checkedMs = Math.min(checkedMs, knownMs)
       untilMs = Math.min(untilMs, isWatched && isBehind ? nowMs + PROBE_LAG_MS : report.untilMs)
     }
-    const freedCount =
-      this.#freedAtMs.length - 1 - this.#freedAtMs.findLastIndex((freedMs) => freedMs <= checkedMs)
+    let freedCount = 0
+    for (const slot of this.#freed) {
+      if (slot.atMs <= checkedMs || slot.untilMs <= nowMs) continue
+      freedCount++
+      untilMs = Math.min(untilMs, slot.untilMs)
+    }
     const uncheckedCount = checkedMs === -Infinity ? Infinity : freedCount
     const own = this.#reports.get(session)?.urgency ?? URGENCY.noneReady
     // Nothing outranks the most urgent priority, so its records need not wait for the reports.
