@@ -7,8 +7,10 @@
  * connection for `reconnectGraceMs`, and replicates locks so that the next leader honours them. A lease ends with the
  * broker's response, the lock's expiry, a fatal error or a shutdown.
  *
- * Invariant: an offset has at most one lease. If the worker acquires a record again, the earlier lease has lost its
- * lock. Its acknowledgement must not be sent, because the broker would apply it to the new delivery.
+ * Invariants:
+ * - An offset has at most one lease. If the worker acquires a record again, the earlier lease has lost its lock. Its
+ *   acknowledgement must not be sent, because the broker would apply it to the new delivery.
+ * - A due lease is sent within two requests. One that must go alone also waits two requests for each such lease before it.
  */
 import { ACKNOWLEDGE_TYPES, ATTEMPT_USES } from '../../protocol/messages/share-acknowledge.ts'
 import { ClientError } from '../client-error.ts'
@@ -46,6 +48,9 @@ export interface AcknowledgementBatch {
 /** The most distinct stack traces that one request carries for a partition. Further records go without one. */
 const STACKS_MAX = 256
 
+/** The errors for a lock that has ended, and for an offset that a new leader does not know to have been delivered. */
+const UNKNOWN_LOCK: ReadonlySet<string> = new Set(['INVALID_RECORD_STATE', 'INVALID_REQUEST'])
+
 const OUTCOMES: Readonly<Record<Verdict, QueueOutcome>> = {
   gap: 'accepted',
   accept: 'accepted',
@@ -57,6 +62,8 @@ export class LeaseTable {
   /** The unsettled leases, by partition key and first offset. */
   readonly #partitions = new Map<string, Map<number, RecordLease>>()
   readonly #onLost: (count: number, cause: Error) => void
+  /** The keys of the partitions whose last request had a lease that must go alone. */
+  readonly #sentAlone = new Set<string>()
   #count = 0
 
   constructor(onLost: (count: number, cause: Error) => void) {
@@ -94,14 +101,26 @@ export class LeaseTable {
       if (!keys.has(key)) continue
       let leases = [...byOffset.values()].filter((lease) => !lease.isHeld || lease.renewAtMs <= nowMs)
       if (leases.length === 0) continue
-      // A lease with `mustSendAlone` cannot share a request with other leases of its partition. Send one such lease
-      // only when no ordinary lease of the partition is due, so that renewals of the ordinary leases are not delayed.
+      // Leases that must go alone alternate with the ordinary ones, so that neither kind starves. Renewals go first among them.
       const batchable = leases.filter(({ mustSendAlone }) => !mustSendAlone)
-      leases = batchable.length > 0 ? batchable.sort((a, b) => a.firstOffset - b.firstOffset) : [leases[0]!]
+      const alone = batchable.length === leases.length ? [] : leases.filter((lease) => lease.mustSendAlone)
+      leases =
+        alone.length === 0 || (batchable.length > 0 && this.#sentAlone.has(key))
+          ? batchable.sort((a, b) => a.firstOffset - b.firstOffset)
+          : [alone.find(({ isHeld }) => isHeld) ?? alone[0]!]
       const entries = leases.map((lease) => ({ lease, type: lease.verdict ?? ('renew' as const) }))
       due.set(key, { partition: leases[0]!.partition, entries })
     }
     return due
+  }
+
+  /** Notes that a request carries the result of `due`. */
+  noteSent(due: ReadonlyMap<string, Acknowledgements>): void {
+    for (const [key, { entries }] of due) {
+      if (entries[0]!.lease.mustSendAlone) this.#sentAlone.add(key)
+      else this.#sentAlone.delete(key)
+      for (const { lease, type } of entries) if (type !== 'renew') lease.sendCount++
+    }
   }
 
   /** When the next lock renewal is due in the partitions with these keys; Infinity if there is none. */
@@ -155,10 +174,13 @@ export class LeaseTable {
       for (const lease of leases) lease.renewAtMs = Infinity
       return
     }
-    // If one lock has expired, the broker rejects all acknowledgements that the request has for that partition. Resend
-    // them one by one, so that those with valid locks succeed and their records are not delivered again.
-    if (error.code === 'INVALID_RECORD_STATE' && leases.length > 1) {
-      for (const lease of leases) lease.mustSendAlone = true
+    // If one lock is gone, the broker rejects all acknowledgements that the request has for that partition. Resend
+    // them one by one, so that those with valid locks succeed and their records are not delivered again. Verdicts
+    // that an earlier request may have applied are the likely cause, so the other leases first try again without them.
+    if (UNKNOWN_LOCK.has(error.code) && leases.length > 1) {
+      const repeated = leases.filter(({ sendCount }) => sendCount > 1)
+      for (const lease of repeated.length > 0 ? repeated : leases) lease.mustSendAlone = true
+      for (const lease of leases) lease.sendCount = 0
     } else if (!error.retriable) this.#lose(leases, error)
   }
 
@@ -200,7 +222,10 @@ export class LeaseTable {
     const key = partitionKey(lease.partition)
     const byOffset = this.#partitions.get(key)!
     byOffset.delete(lease.firstOffset)
-    if (byOffset.size === 0) this.#partitions.delete(key)
+    if (byOffset.size === 0) {
+      this.#partitions.delete(key)
+      this.#sentAlone.delete(key)
+    }
     this.#count--
     lease.onSettled?.(outcome)
   }

@@ -58,6 +58,8 @@ export class RecordLease {
    * one by one, so that only the expired lease fails.
    */
   mustSendAlone = false
+  /** How many requests have carried the verdict without the broker refusing it. Each of them may have applied it. */
+  sendCount = 0
   /** When the lock must be renewed and when it expires, on the monotonic clock. The `LeaseTable` sets both. */
   renewAtMs = Infinity
   expiresAtMs = Infinity

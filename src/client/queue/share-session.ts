@@ -341,6 +341,7 @@ export class ShareSession {
     if (plan !== URGENCY_POLL && (plan !== 'queued' || due.size > 0)) slots.withdraw(this)
     if (!mayFetch) slots.noteSuspects(this)
     if (!mayFetch) slots.urgencies.noteFailure(this)
+    if (connection !== null) this.#leases.noteSent(due)
     if (connection === null) {
       if (mayFetch || due.size > 0) return this.#open()
     } else if (plan !== null && plan !== 'queued')
@@ -580,7 +581,7 @@ export class ShareSession {
   }
 
   /**
-   * Applies each partition's acknowledgement result to its leases.
+   * Applies each partition's acknowledgement result to its leases. Only a denial ends the worker: other errors cost at most locks.
    *
    * @returns An error that requires a backoff, or null.
    */
@@ -610,7 +611,7 @@ export class ShareSession {
       this.#leases.fail(acknowledgements, error)
       if (error.retriable)
         this.#acknowledgeNotBeforeMs = cluster.ports.clock.monotonicMs() + cluster.config.backoff.initialMs
-      if (error.retriable || isFatal(error)) failure = error
+      if (error.retriable || error.code.endsWith('_AUTHORIZATION_FAILED')) failure = error
     }
     if (due.size > 0) this.#host.onAcknowledged()
     return failure
@@ -694,8 +695,11 @@ function settingsOf(response: ResponseOf<'ShareFetch'>): ReportedSettings | null
   return {
     priorities: priorities === '' ? [] : priorities.split(','),
     outcomes: (features & FEATURE_BITS.storesOutcomes) !== 0,
-    limitsKeys: (features & FEATURE_BITS.limitsKeys) !== 0,
-    ...(response.deliveryLimit > 0 && { deliveryLimit: response.deliveryLimit }),
+    // Brokers of 0.8.0 report neither.
+    ...(response.deliveryLimit > 0 && {
+      deliveryLimit: response.deliveryLimit,
+      limitsKeys: (features & FEATURE_BITS.limitsKeys) !== 0,
+    }),
     retryBackoffMs,
     retryBackoffMaxMs,
     retryJitterPercent,
