@@ -106,9 +106,7 @@ export function cancelJob(
   checkList(attempted, [groupId], 'emails')
   checkJob(attempted, job)
   const { topic, partition, offset } = job
-  const { random } = requests.cluster.ports
-  // The ID lets a retry succeed if the response to a cancellation was lost.
-  const requestId = random.below(2 ** 31) * 2 ** 21 + random.below(2 ** 21) + 1
+  const requestId = newRequestId(requests)
   return callLeader(requests, job, attempted, options, async (link, timeoutMs) => {
     const request = { groupId, topicName: topic, partition, offset, requestId }
     const { errorCode: code, errorMessage } = await link.request('CancelJob', request, {
@@ -206,46 +204,48 @@ async function cancelSelection(call: Call, names: JobSelection['states'], tally:
   }
 }
 
-/**
- * Cancels jobs in one partition. A retry sends only the jobs without an outcome, so that jobs already cancelled are not reported
- * as missing.
- */
-function cancelOffsets(
+/** Cancels jobs in one partition. Each retry repeats the whole request, because its ID refers to the jobs by their positions. */
+async function cancelOffsets(
   { requests, groupId, attempted, options }: Call,
   { topic, partition }: TopicPartition,
   offsets: readonly number[],
   tally: Tally,
 ): Promise<void> {
-  const left = new Set(offsets)
-  return callLeader(requests, { topic, partition }, attempted, options, async (link, timeoutMs) => {
-    const request = {
-      groupId,
-      topicName: topic,
-      partition,
-      action: JOB_ACTIONS.cancel,
-      dueMs: 0,
-      offsets: [...left],
-    }
+  const request = {
+    groupId,
+    topicName: topic,
+    partition,
+    action: JOB_ACTIONS.cancel,
+    dueMs: 0,
+    offsets,
+    requestId: newRequestId(requests),
+  }
+  const cancelled = new Set<number>()
+  const others = new Map<number, 'missing' | 'started'>()
+  await callLeader(requests, { topic, partition }, attempted, options, async (link, timeoutMs) => {
     const response = await link.request('ChangeJobs', request, { signal: options.signal, timeoutMs })
     let failure: { errorCode: number; errorMessage: string | null } | undefined
-    for (const [index, offset] of request.offsets.entries()) {
+    for (const [index, offset] of offsets.entries()) {
       const result = response.results[index] ?? response
-      if (result.errorCode === 0) tally.cancelledCount++
-      else if (result.errorCode === errorCode('OFFSET_OUT_OF_RANGE'))
-        tally.missing.push({ topic, partition, offset })
-      else if (result.errorCode === errorCode('INVALID_RECORD_STATE'))
-        tally.started.push({ topic, partition, offset })
-      else {
-        failure ??= result
-        continue
-      }
-      left.delete(offset)
+      if (result.errorCode === 0) cancelled.add(offset)
+      else if (cancelled.has(offset) || others.has(offset)) continue
+      else if (result.errorCode === errorCode('OFFSET_OUT_OF_RANGE')) others.set(offset, 'missing')
+      else if (result.errorCode === errorCode('INVALID_RECORD_STATE')) others.set(offset, 'started')
+      else failure ??= result
     }
     if (failure === undefined) return
-    const context =
-      tally.cancelledCount === 0 ? attempted : `${attempted} after cancelling ${tally.cancelledCount}`
+    const count = tally.cancelledCount + cancelled.size
+    const context = count === 0 ? attempted : `${attempted} after cancelling ${count}`
     throw brokerError(context, failure.errorCode, failure.errorMessage, { topic, partition })
   })
+  tally.cancelledCount += cancelled.size
+  for (const [offset, kind] of others) if (!cancelled.has(offset)) tally[kind].push({ topic, partition, offset })
+}
+
+/** An ID with which a retry finds out what a request has cancelled, if the response was lost. */
+function newRequestId({ cluster }: AdminRequests): number {
+  const { random } = cluster.ports
+  return random.below(2 ** 31) * 2 ** 21 + random.below(2 ** 21) + 1
 }
 
 async function partitionsOf({ requests, attempted, groupId, options }: Call): Promise<QueuePartition[]> {

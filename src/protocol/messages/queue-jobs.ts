@@ -80,6 +80,7 @@ export const ChangeJobsRequest = message('ChangeJobsRequest', VERSION_0, {
   action: int8(),
   dueMs: int64(), // for a move: the new wall-clock due time; 0 means now
   offsets: array(int64()),
+  requestId: int64({ tag: OWN_TAG_FIRST }), // for a cancellation, as in CancelJob; each retry has the same offsets in the same order
 })
 
 export const ChangeJobsResponse = message('ChangeJobsResponse', VERSION_0, {

@@ -4,6 +4,9 @@
  *
  *   cancellation committed ─► outcome committed ─► offset forgotten
  *
+ * A request's ID stands for the runs of its jobs that it has cancelled: `ID + 2i` is kept if a run starts at its job `i`, and
+ * `ID + 2i + 1` if one ends there, before the last job. So a request that has cancelled all its jobs takes one ID.
+ *
  * Invariant: an outcome is written only for a committed cancellation, and only if the user who cancelled or a consumer of the
  * partition may write to the outcome topic.
  */
@@ -83,6 +86,16 @@ export class Cancellations {
     return this.#requestTimes.has(requestId)
   }
 
+  /** For each of a request's jobs, whether this or an earlier attempt of the request has cancelled it. */
+  findServed(requestId: number, count: number): boolean[] {
+    let isInRun = false
+    return Array.from({ length: count }, (_, index) => {
+      const isServed = isInRun || (requestId !== 0 && this.#requestTimes.has(requestId + 2 * index))
+      isInRun = isServed && !this.#requestTimes.has(requestId + 2 * index + 1)
+      return isServed
+    })
+  }
+
   /** The first cancelled offset from this one on whose outcome is being written, or Infinity. */
   findUnreported(offset: number): number {
     if (!this.#isAuthorized) return Infinity
@@ -93,10 +106,19 @@ export class Cancellations {
     return this.#isAuthorized && this.#unreported.has(offset)
   }
 
-  /** Call it in the same turn as the cancellation. @param requestId - 0 if the request has no ID. */
-  add(offset: number, requester: Requester, requestId: number): void {
+  /**
+   * Call it in the same turn as the cancellation.
+   *
+   * @param requestId - 0 if the request has no ID.
+   * @param index - The job's position among the request's `count` jobs.
+   */
+  add(offset: number, requester: Requester, requestId: number, index = 0, count = 1): void {
     const { groupId, partition, config } = this.#owner
-    if (requestId !== 0) this.#requestTimes.set(requestId, this.#ports.clock.monotonicMs())
+    if (requestId !== 0) {
+      const [startId, nowMs] = [requestId + 2 * index, this.#ports.clock.monotonicMs()]
+      if (index === 0 || !this.#requestTimes.delete(startId - 1)) this.#requestTimes.set(startId, nowMs)
+      if (index < count - 1) this.#requestTimes.set(startId + 1, nowMs)
+    }
     if (!config().storesOutcomes) return
     if (this.#unreported.packedBytes < UNREPORTED_BYTES_MAX) this.#unreported.set(spanOf(offset), true)
     else if (!this.#hasOverflowed) {

@@ -206,7 +206,7 @@ async function handleChangeJobs(
   request: RequestOf<'ChangeJobs'>,
   context: RequestContext,
 ): Promise<Response> {
-  const { action, offsets, dueMs } = request
+  const { action, offsets, dueMs, requestId } = request
   const isMove = action === JOB_ACTIONS.move
   if (
     (!isMove && action !== JOB_ACTIONS.cancel) ||
@@ -215,6 +215,11 @@ async function handleChangeJobs(
     !Number.isSafeInteger(dueMs)
   ) {
     const message = `Cannot change the jobs: expected up to ${CHANGED_JOBS_MAX} jobs to cancel, or one job and a time to move it to`
+    return responseOf({ error: 'INVALID_REQUEST', message })
+  }
+  // The partition derives two IDs for each job from the request's.
+  if (!Number.isSafeInteger(Math.abs(requestId) + 2 * offsets.length)) {
+    const message = 'Cannot change the jobs: requestId must be within ±2^52'
     return responseOf({ error: 'INVALID_REQUEST', message })
   }
   const refusal = findRefusal(services, request, isMove ? 'move the job' : 'cancel the jobs')
