@@ -1,4 +1,5 @@
 /** Health findings about queues. */
+import { findHeldKeyNotes } from './queue-held-keys.ts'
 import { findLimitNotes } from './queue-limit-notes.ts'
 import { findStallNotes } from './queue-stall-notes.ts'
 import { millraceCommand, nameOrPlaceholder } from '../base/shell-command.ts'
@@ -39,6 +40,7 @@ export function findQueueNotes(queues: readonly QueueDescription[], nowMs = 0): 
   return queues.flatMap((queue) => [
     ...lossNotes(queue, nowMs),
     ...hotKeyNotes(queue),
+    ...findHeldKeyNotes(queue),
     ...findLimitNotes(queue),
     ...findStallNotes(queue, (topic) => !isUnread(queue, topic)),
     ...pauseNotes(queue),

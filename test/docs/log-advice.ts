@@ -82,14 +82,14 @@ export const ADVICE: Readonly<Record<string, string>> = {
     'The client continues. Correct the listener that was passed to `client.on`.',
   'client.fetch_retry': 'The consumer waits meanwhile.',
   'client.handler_abandoned':
-    'The record is delivered again, so the abandoned handler can [overlap with its retry](../applications/consumer-groups.md#timeouts) and with later records.',
+    'The record is delivered again, so the abandoned handler can [overlap with its retry](../applications/consumer-groups.md#timeouts) and with later records. For a queue, see [hung handlers](queue-behaviour.md#handlers-hang).',
   'client.handler_failed':
     'Your handler threw `error`. The default logger adds each distinct `stack` once a minute. The record is retried up to its delivery limit, unless the error is a `RejectError`. Pass `onError` to report these failures yourself.',
   'client.handler_hung': 'See [hung handlers](queue-behaviour.md#handlers-hang).',
-  'client.handler_overlap':
-    'Alternatively, raise `handlerTimeoutMs`. See [hung handlers](queue-behaviour.md#handlers-hang).',
   'client.handler_timeout':
     'The record is delivered again. If the member has left its group, so are its other uncommitted records. Shorten the work, or [raise `handlerTimeoutMs`](../applications/consumer-groups.md#timeouts).',
+  'client.key_held':
+    'Other keys continue. Restart the worker if the handler never ends. See [order by key](queue-behaviour.md#order-by-key).',
   'client.heartbeat_retry':
     'The member loses its partitions if the failure outlasts its [session](../applications/consumer-groups.md#timeouts).',
   'client.key_skipped': "`onDeserializeError` is `'skip'`. Correct or delete the value that `error` names.",

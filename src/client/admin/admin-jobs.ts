@@ -239,7 +239,8 @@ async function cancelOffsets(
     throw brokerError(context, failure.errorCode, failure.errorMessage, { topic, partition })
   })
   tally.cancelledCount += cancelled.size
-  for (const [offset, kind] of others) if (!cancelled.has(offset)) tally[kind].push({ topic, partition, offset })
+  for (const [offset, kind] of others)
+    if (!cancelled.has(offset)) tally[kind].push({ topic, partition, offset })
 }
 
 /** An ID with which a retry finds out what a request has cancelled, if the response was lost. */

@@ -19,8 +19,11 @@ const ASSUMED = { retryBackoffMs: 1000, retryBackoffMaxMs: 300_000 }
 const DOUBLINGS_MAX = 40
 const JITTER_STEPS = 1 << 20
 
+/** The most attempts that a job can have. */
+const DELIVERY_LIMIT_MAX = 100
+
 const OPTIONS = [
-  { name: 'deliveryLimit', header: 'millrace-job-delivery-limit', min: 1, max: 0x7fff_ffff },
+  { name: 'deliveryLimit', header: 'millrace-job-delivery-limit', min: 1, max: DELIVERY_LIMIT_MAX },
   { name: 'retryBackoffMs', header: 'millrace-job-backoff-ms', min: 0, max: RETRY_AFTER_MS_MAX },
   { name: 'retryBackoffMaxMs', header: 'millrace-job-backoff-max-ms', min: 0, max: RETRY_AFTER_MS_MAX },
 ] as const
@@ -42,15 +45,17 @@ export function isAttemptHeader(key: string): boolean {
 /**
  * Decides what follows a failed attempt, by the broker's formula. The queue's settings stand in for the options that the job lacks.
  *
+ * @param workerLimit - The limit of a job that has none of its own.
  * @returns The delay in ms; null if the job has no backoff of its own; 'never' if it has reached its own limit.
  */
 export function retryDelayOf(
   { headers, deliveryCount }: QueueRecord,
   queue: ReportedSettings,
   random: Pick<Random, 'below'>,
+  workerLimit = Infinity,
 ): number | null | 'never' {
   const own = attemptsOf(headers)
-  if (deliveryCount >= (own.deliveryLimit ?? Infinity)) return 'never'
+  if (deliveryCount >= (own.deliveryLimit ?? workerLimit)) return 'never'
   if (own.retryBackoffMs === undefined && own.retryBackoffMaxMs === undefined) return null
   const firstMs = own.retryBackoffMs ?? queue.retryBackoffMs ?? ASSUMED.retryBackoffMs
   const maxMs = own.retryBackoffMaxMs ?? queue.retryBackoffMaxMs ?? ASSUMED.retryBackoffMaxMs
@@ -60,12 +65,13 @@ export function retryDelayOf(
   return Math.ceil(delayMs * (1 - jitter))
 }
 
-/** Reads a job's options. A header that `add` would not have written is ignored. */
+/** Reads a job's options. A header that `add` would not have written is ignored, but the higher limits of 0.8.0 count as the maximum. */
 export function attemptsOf(headers: readonly RecordHeader[]): JobAttempts {
   const attempts: { -readonly [Name in keyof JobAttempts]: number } = {}
   for (const { name, header, min, max } of OPTIONS) {
     const value = parseWholeNumber(headers.findLast(({ key }) => key === header)?.value ?? null)
-    if (value !== null && value >= min && value <= max) attempts[name] = value
+    if (value === null || value < min) continue
+    if (value <= max || name === 'deliveryLimit') attempts[name] = Math.min(value, max)
   }
   return attempts
 }

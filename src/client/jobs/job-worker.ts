@@ -1,23 +1,18 @@
 /** Runs the handler of `Jobs.run` in a worker of all priorities, and stores what it reports. */
 import { onAbort } from '../../base/on-abort.ts'
-import { decodeUtf8Anew } from '../../bytes/utf8.ts'
 import { priorityOfTopic } from '../../queue-model/queue-topics.ts'
-import { jobNameOf } from '../../records/job-names.ts'
 import { abortable } from '../abortable-waits.ts'
 import {
   runConfig,
   type ConcurrencyControl,
-  type HookedContext,
-  type QueueHandler,
   type QueueRecord,
   type QueueRunOptions,
 } from '../queue/queue-options.ts'
 import { despiteOutage } from '../queue/worker-setup.ts'
 import { text, type Deserializer } from '../serde.ts'
-import { retryDelayOf } from './job-attempts.ts'
 import type { JobsHost } from './jobs.ts'
 import type { JobHandler, JobsRunOptions, RunningJob } from './jobs-types.ts'
-import { OutcomeSender } from './outcome-sender.ts'
+import { nameOf, OutcomeSender } from './outcome-sender.ts'
 import { QueueFollower } from './queue-follower.ts'
 import { topicOfPriority, type QueueLayout } from './queue-layout.ts'
 
@@ -66,30 +61,12 @@ async function work<V, R>(
   const { groupId, priorities } = layout
   const follower = new QueueFollower(host.cluster, layout, (topic) => queue.subscribe(topic))
   const jobOf = (record: JobRecord<V>): RunningJob<V> => {
-    const bytes = jobNameOf(record.headers)
-    const name = bytes && decodeUtf8Anew(bytes, 0, bytes.length)
+    const name = nameOf(record)
     const priority = priorityOfTopic(groupId, follower.priorities, record.topic)
     return { ...record, key: name === null ? record.key : null, name, priority }
   }
   const outcomes = new OutcomeSender(host.cluster, follower)
-  const handle: QueueHandler<string | null, V> = async (record, context) => {
-    const job = jobOf(record)
-    // A subscriber of the tracing channel may have replaced the context.
-    const hooked: Partial<HookedContext> = context
-    const report = outcomes.open(job, () => !(hooked.isHeld?.() ?? !context.signal.aborted))
-    try {
-      const result = await handler(job, {
-        get signal() {
-          return context.signal
-        },
-        progress: report.progress,
-      })
-      hooked.endTimeout?.()
-      await report.complete(result)
-    } finally {
-      report.close()
-    }
-  }
+  const handle = outcomes.wrap((record: JobRecord<V>, context) => handler(jobOf(record), context))
   const queue = host.queue({
     group: groupId,
     topics: priorities.map((priority) => topicOfPriority(layout, priority)),
@@ -99,10 +76,7 @@ async function work<V, R>(
   queue.hooks = {
     concurrency: host.concurrency,
     setUp: (signal) => abortable(host.prepare(), 'Cannot run the jobs', signal).then(() => []),
-    retryDelayOf: (record) =>
-      record.deliveryCount >= layout.deliveryLimit
-        ? 'never'
-        : retryDelayOf(record, follower.settings, host.cluster.ports.random),
+    deliveryLimit: layout.deliveryLimit,
     onSettings: (settings) => follower.follow(settings),
   }
   try {

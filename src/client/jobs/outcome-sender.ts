@@ -11,7 +11,8 @@ import { sleep } from '../../base/wait.ts'
 import type { JobOutcome } from '../../queue-model/job-outcome.ts'
 import type { Cancel } from '../../env/index.ts'
 import { outcomeTopic } from '../../queue-model/queue-topics.ts'
-import { isReplacement } from '../../records/job-names.ts'
+import { decodeUtf8Anew } from '../../bytes/utf8.ts'
+import { isReplacement, jobNameOf } from '../../records/job-names.ts'
 import { NO_JOB } from '../../protocol/messages/queue-jobs.ts'
 import { AdminRequests } from '../admin/admin-requests.ts'
 import { findJobs } from './job-lookups.ts'
@@ -21,7 +22,8 @@ import type { Cluster } from '../cluster/cluster.ts'
 import { reasonOf } from '../consumer/failure-reason.ts'
 import { Producer } from '../producer/producer.ts'
 import { json } from '../serde.ts'
-import type { RunningJob } from './jobs-types.ts'
+import type { HookedContext, QueueHandler, QueueRecord } from '../queue/queue-options.ts'
+import type { JobContext } from './jobs-types.ts'
 import type { QueueLayout } from './queue-layout.ts'
 
 /**
@@ -37,13 +39,13 @@ const OUTAGES: ReadonlySet<string> = new Set([
   'CLIENT_CANNOT_CONNECT',
 ])
 const DONE = Promise.resolve()
-type IdentifiedJob = RunningJob & Pick<JobIdentity, 'firstOffset'>
+type IdentifiedJob = JobIdentity & Pick<QueueRecord, 'headers' | 'deliveryCount'>
 
 const LOOKUP_TIMEOUT_MS = 2000
 const { serialize } = json<unknown>()
 
 /** Reports the progress and the result of one delivery of a job. */
-export interface DeliveryReport {
+interface DeliveryReport {
   readonly progress: (value: unknown) => Promise<void>
   /** @throws {ClientError} If the job must run again for its result to be stored. */
   complete(result: unknown): Promise<void>
@@ -67,10 +69,32 @@ export class OutcomeSender {
     this.#producer = new Producer(cluster, { mayCreateTopics: false }, () => undefined)
   }
 
-  open(running: RunningJob, hasLostLock: () => boolean): DeliveryReport {
+  /** Wraps a handler, so that its progress and its result are stored. */
+  wrap<K, V>(handler: (record: QueueRecord<K, V>, context: JobContext) => unknown): QueueHandler<K, V> {
+    return async (record, context) => {
+      // A subscriber of the tracing channel may have replaced the context.
+      const hooked: Partial<HookedContext> = context
+      // Copy the fields, because the handler may modify its argument.
+      const { topic, partition, offset, timestamp, headers, deliveryCount } = record
+      const job = { topic, partition, offset, timestamp, headers, deliveryCount, name: nameOf(record) }
+      const report = this.#open(job, () => !(hooked.isHeld?.() ?? !context.signal.aborted))
+      try {
+        const result = await handler(record, {
+          get signal() {
+            return context.signal
+          },
+          progress: report.progress,
+        })
+        hooked.endTimeout?.()
+        await report.complete(result)
+      } finally {
+        report.close()
+      }
+    }
+  }
+
+  #open(job: IdentifiedJob, hasLostLock: () => boolean): DeliveryReport {
     const { clock } = this.#cluster.ports
-    // Copy the job, because the handler may modify its argument.
-    const job = { ...running }
     let allowedFromMs = -Infinity
     let waiting: { progress: unknown; readonly cancel: Cancel } | null = null
     let isClosed = false
@@ -145,7 +169,7 @@ export class OutcomeSender {
   }
 
   /** Asks which jobs a replacement has replaced, because only their tokens may read its outcomes. */
-  async #withFirstOffset(job: RunningJob): Promise<IdentifiedJob> {
+  async #withFirstOffset(job: IdentifiedJob): Promise<IdentifiedJob> {
     const lookup = {
       requests: this.#requests,
       attempted: 'Cannot find the replaced jobs',
@@ -184,6 +208,11 @@ export class OutcomeSender {
       },
     )
   }
+}
+
+export function nameOf({ headers }: Pick<QueueRecord, 'headers'>): string | null {
+  const bytes = jobNameOf(headers)
+  return bytes && decodeUtf8Anew(bytes, 0, bytes.length)
 }
 
 /** Copies a value through the `json()` serializer, which rejects values such as a `Map`. */

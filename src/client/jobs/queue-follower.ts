@@ -1,5 +1,5 @@
 /**
- * Keeps a running worker of `client.jobs` up to date with its queue's settings. Brokers report them in each ShareFetch response, so
+ * Keeps a running worker up to date with its queue's settings. Brokers report them in each ShareFetch response, so
  * a worker learns of `outcomes` no later than it gets a job. This class has no timer: responses drive it.
  *
  * Invariants:
@@ -35,8 +35,6 @@ export class QueueFollower implements QueueLayout {
   /** The priorities that the worker reads, in no particular order. */
   priorities: readonly string[]
   hasOutcomes: boolean
-  /** The last known settings. */
-  settings: ReportedSettings = {}
   readonly #cluster: Cluster
   readonly #subscribe: (topic: string) => void
   readonly #closed = new AbortController()
@@ -57,7 +55,6 @@ export class QueueFollower implements QueueLayout {
   }
 
   follow(settings: ReportedSettings): void {
-    this.settings = settings
     if (settings.outcomes === true && !this.hasOutcomes) {
       const topic = outcomeTopic(this.groupId)
       // Do not wait for the first check, because this response may have brought a job whose caller awaits the result.

@@ -3,16 +3,16 @@
  * ("verdict"): accept, release (the broker delivers the record again) or reject.
  *
  * - A lease is the worker's lock on one delivery of a record.
- * - A slot is capacity for one running handler. There are `concurrency` slots. When a handler times out, its record is
- *   released, but the handler keeps its slot until it ends.
- * - A retry, in this file, is a new delivery of a record whose timed-out handler is still running in this worker.
- * - A retry is "parked" while it waits, without a slot, for permission to start.
- * - A retry "overlaps" if it runs at the same time as the timed-out handler.
+ * - A slot is capacity for one running handler. There are `concurrency` slots.
+ * - A handler that still runs `handlerGraceMs` after its timeout is "abandoned", as in a consumer group: it frees its slot.
+ * - A retry, in this file, is a new delivery of a record whose timed-out handler still has a slot in this worker.
  *
  * Invariants:
- * - A handler starts only while fewer than `concurrency` run, including those that have timed out or lost their lock.
+ * - A handler starts only while fewer than `concurrency` run, not counting a limited number of abandoned ones.
  * - A handler starts only while its record's lock is held and the worker is not paused.
- * - A retry overlaps only after `handlerGraceMs`, and only if `#mayOverlap` allows it.
+ * - A retry starts only once the timed-out handler has ended or is abandoned.
+ * - In a queue that limits keys, a record with a key gets no verdict while its handler runs, unless the application has set
+ *   `handlerGraceMs`, `drainTimeoutMs` or `rejectWhenStuck`.
  * - The pool yields to the event loop between handlers, so handlers that never await do not block renewals,
  *   acknowledgements, timers or signals.
  */
@@ -20,18 +20,22 @@ import { Deque } from '../../base/deque.ts'
 import { stackOf, withoutFrames } from '../../base/stack-text.ts'
 import { decodeUtf8 } from '../../bytes/utf8.ts'
 import { REASON_LENGTH_MAX } from '../../protocol/messages/share-acknowledge.ts'
+import { KEY_HELD } from '../../queue-model/held-key.ts'
 import { jobNameOf } from '../../records/job-names.ts'
+import { retryDelayOf } from '../jobs/job-attempts.ts'
 import { ClientError, locationOf, toError } from '../client-error.ts'
 import type { Cluster } from '../cluster/cluster.ts'
 import { settledBy } from '../abortable-waits.ts'
 import { deserialize, isAsync, whenDeserialized } from '../consumer/async-deserializers.ts'
+import { ABANDONED_MAX, ABANDONED_ROUNDS_MAX } from '../group/handover/handler-deadlines.ts'
 import { TimeSlice } from '../time-slice.ts'
 import { errorOf, reasonOf } from '../consumer/failure-reason.ts'
 import { partitionKey, type RecordLease } from './record-lease.ts'
-import type { HookedContext, QueueConfig, QueueRecord, RunConfig } from './queue-options.ts'
+import type { QueueConfig, QueueRecord, ReportedSettings, RunConfig } from './queue-options.ts'
 import { RejectError } from '../consumer/reject-error.ts'
 import { DeserializerPending } from '../deserializer-pending.ts'
 import { AdaptivePrefetch } from './adaptive-prefetch.ts'
+import { HandlerCall, type CallOwner, type Interruption } from './handler-call.ts'
 import { RetryError } from './retry-error.ts'
 
 /**
@@ -40,7 +44,7 @@ import { RetryError } from './retry-error.ts'
  */
 const PARK_MS = 5000
 /**
- * A handler that runs this many ms beyond its timeout counts as hung.
+ * A handler that cannot be abandoned, and runs this many ms beyond its timeout, counts as hung.
  *
  * The broker may deliver a hung handler's record to this worker again. If that retry cannot start, the worker releases
  * the record with the reason `HUNG`. In a queue with a dead-letter topic, the reason makes the release count towards
@@ -52,34 +56,15 @@ const PARK_MS = 5000
 const HUNG_MS = 60_000
 const HUNG = 'The handler exceeded handlerTimeoutMs and never ended.'
 
-/**
- * The fraction of the slots that retries may occupy while a timed-out handler of the same record is still running. With
- * the default `concurrency` of 8, that is 3 slots. A record whose first retry hangs too can then get a second retry,
- * and 1 slot remains for the retry of another record.
- */
-const OVERLAP_SHARE = 3 / 8
-
 /** How long after a reduction of the concurrency a fetch from before it may still return, in ms. */
 const LATE_FETCH_MS = 3000
-
-interface OverdueJob {
-  /** When the record's first timed-out handler counts as hung, on the monotonic clock. */
-  readonly hungAtMs: number
-  /**
-   * When a retry may overlap with the timed-out handler: `handlerGraceMs` after the record's latest timeout, on the
-   * monotonic clock.
-   */
-  graceEndMs: number
-  /** The record's running handlers: those that have timed out, and the retries that overlap with them. Never empty. */
-  readonly handlers: Set<RecordLease>
-  isReported: boolean
-  retry: { readonly lease: RecordLease; readonly cancel: () => void } | null
-}
 
 export class HandlerPool<K, V> {
   readonly adaptivePrefetch: AdaptivePrefetch
   /** Whether the broker of the last response can postpone a record without counting the attempt. */
   brokerPostpones = false
+  /** What the brokers have reported of the queue. */
+  settings: ReportedSettings = {}
   #hasWarnedOfPostponing = false
   /** The number of slots. 0 pauses the pool. */
   #concurrency: number
@@ -89,29 +74,27 @@ export class HandlerPool<K, V> {
   readonly #config: QueueConfig<K, V> & RunConfig<K, V>
   readonly #onProgress: () => void
   readonly #waiting = new Deque<RecordLease>()
-  /** The leases that occupy a handler slot. The value cancels the handler's timeout, or is null if there is none. */
-  readonly #running = new Map<RecordLease, (() => void) | null>()
+  /** The leases that occupy a handler slot. The value is null while a deserializer is awaited. */
+  readonly #running = new Map<RecordLease, HandlerCall | null>()
   readonly #slice: TimeSlice
-  /**
-   * The records with a handler that is running beyond its timeout, by `jobKey`. Each may have one redelivery that waits for that
-   * handler, and does not count towards `concurrency`.
-   */
-  readonly #overdue = new Map<string, OverdueJob>()
-  /** The leases of the handlers that are running beyond their timeout. */
-  readonly #timedOut = new Set<RecordLease>()
+  /** The timed-out calls that still have a slot, by `jobKey`. */
+  readonly #overdue = new Map<string, HandlerCall>()
+  /** The timed-out calls that cannot be abandoned, because of the limit or an infinite grace, and whether each was logged as hung. */
+  readonly #blocking = new Map<HandlerCall, boolean>()
+  readonly #abandoned = new Set<HandlerCall>()
   /** Called when a handler has freed its slot. */
   readonly #onHandled: (durationMs: number) => void
   readonly #onStuck: (error: Error) => void
-  readonly #isHeld: (lease: RecordLease) => boolean
+  readonly #callOwner: CallOwner
   #cancelStuckCheck: (() => void) | null = null
   /**
-   * Whether the pool is stuck: every slot is occupied by a timed-out handler, and has been for `handlerTimeoutMs`. A
+   * Whether the pool is stuck: every slot is occupied by a handler of `#blocking`, and has been for `handlerTimeoutMs`. A
    * stuck pool accepts no records.
    */
   #isStuck = false
   #isPausedByCall = false
   #isYielding = false
-  #abandonedBy: Error | null = null
+  #hasStoppedWaiting = false
 
   /**
    * @param onProgress - Called when `demand` may have grown.
@@ -126,7 +109,7 @@ export class HandlerPool<K, V> {
     onStuck: (error: Error) => void,
     isHeld: (lease: RecordLease) => boolean,
   ) {
-    this.#isHeld = isHeld
+    this.#callOwner = { isHeld }
     this.#onStuck = onStuck
     this.#onHandled = onHandled
     this.#cluster = cluster
@@ -158,12 +141,16 @@ export class HandlerPool<K, V> {
     return this.#running.size + this.#waiting.count
   }
 
-  /**
-   * Whether no handler is running and no record is waiting. After `abandon`, handlers that are still running do not
-   * count.
-   */
+  /** Whether no handler has a slot and no record is waiting. */
   get isIdle(): boolean {
     return this.#running.size === 0 && this.#waiting.count === 0
+  }
+
+  /** The number of records that are held only for their keys, by handlers without a slot. */
+  get heldKeyCount(): number {
+    let count = 0
+    for (const { lease } of this.#abandoned) if (lease.isHeld) count++
+    return count
   }
 
   /**
@@ -183,8 +170,7 @@ export class HandlerPool<K, V> {
       this.#returnWaiting()
     }
     this.#concurrency = concurrency
-    if (concurrency === 0 || this.#timedOut.size < concurrency) this.#endStuck()
-    else this.#checkStuck()
+    this.#abandonBlocking()
     // Dispatch later, so that no handler starts within the application's call.
     void Promise.resolve().then(() => this.#dispatch())
   }
@@ -197,8 +183,8 @@ export class HandlerPool<K, V> {
     if (this.isIdle) this.#slice.restart()
     const isTrimming = this.#cluster.ports.clock.monotonicMs() < this.#trimsUntilMs
     for (const lease of leases) {
-      if (this.#abandonedBy !== null) lease.finish('release')
-      else if (this.#isStuck || this.#isPaused || (isTrimming && this.demand <= 0)) lease.releaseUnstarted()
+      if (this.#hasStoppedWaiting || this.#isStuck || this.#isPaused || (isTrimming && this.demand <= 0))
+        lease.releaseUnstarted()
       else if (lease.isHeld) this.#waiting.push(lease)
     }
     if (this.#config.prefetch === null) this.adaptivePrefetch.noteAcquired(this.#heldCount)
@@ -206,27 +192,38 @@ export class HandlerPool<K, V> {
   }
 
   /**
-   * Stops waiting for the running handlers: releases their records and aborts their signals. Records that are added
+   * Stops waiting for the running handlers: aborts their signals and releases their records. Records that are added
    * later are released too.
    *
-   * @returns The leases whose handlers have not started.
+   * @param keepsKeys - Whether a record whose key the queue limits stays held until its handler ends.
+   * @returns The leases whose handlers have not started, unless the broker takes them back without counting an attempt.
    */
-  abandon(reason: Error): RecordLease[] {
-    this.#abandonedBy = reason
-    for (const overdue of this.#overdue.values()) takeRetry(overdue)?.releaseUnstarted()
-    this.#overdue.clear()
-    this.#endStuck()
+  stopWaiting(error: Error, keepsKeys: boolean): RecordLease[] {
+    this.#hasStoppedWaiting = true
     const unstarted = [...this.#waiting]
-    this.#waiting.clear()
-    for (const [lease, cancelTimeout] of this.#running) {
-      cancelTimeout?.()
-      this.#retry(lease, reasonOf(reason))
-      lease.abort(reason)
+    const calls = [...this.#abandoned]
+    for (const [lease, call] of this.#running) {
+      if (call === null) unstarted.push(lease)
+      else calls.push(call)
     }
-    this.#running.clear()
+    for (const all of [this.#waiting, this.#running, this.#overdue, this.#blocking]) all.clear()
+    this.#endStuck()
+    for (const call of calls) {
+      call.cancelTimeout?.()
+      call.takeRetry()?.releaseUnstarted()
+      this.#abandoned.add(call)
+      this.#interrupt(call, { cause: 'drain', error }, keepsKeys)
+      if (call.lease.isHeld) this.#startGrace(call)
+    }
+    if (this.brokerPostpones) for (const lease of unstarted.splice(0)) lease.releaseUnstarted()
     this.adaptivePrefetch.noteIdle()
     this.#onProgress()
     return unstarted
+  }
+
+  /** Ends the timers of handlers that outlive the worker, so that they do not keep the process alive. */
+  close(): void {
+    for (const call of this.#abandoned) call.cancelGrace?.()
   }
 
   #dispatch(): void {
@@ -263,13 +260,10 @@ export class HandlerPool<K, V> {
       lease.releaseUnstarted()
       return
     }
-    const overdue = this.#findOverdue(lease)
-    if (overdue !== null) {
-      const graceMs = overdue.graceEndMs - this.#cluster.ports.clock.monotonicMs()
-      if (graceMs > 0 || !this.#mayOverlap(overdue)) {
-        this.#park(lease, overdue, graceMs)
-        return
-      }
+    const overdue = this.#overdue.size === 0 ? undefined : this.#overdue.get(jobKey(lease))
+    if (overdue !== undefined) {
+      this.#park(lease, overdue)
+      return
     }
     const record = resolved ?? this.#deserialize(lease.record!)
     if (record instanceof DeserializerPending) {
@@ -285,36 +279,36 @@ export class HandlerPool<K, V> {
       return
     }
     this.#cluster.monitor.counters.consumer.records++
-    if (overdue !== null) {
-      overdue.handlers.add(lease)
-      this.#warn(
-        'Retrying a job while its timed-out handler still runs and occupies a slot. Make the handler honour its signal',
-        'client.handler_overlap',
-        lease,
-      )
-    }
     const { onSettled, handlerTimeoutMs } = this.#config
     if (onSettled !== undefined) {
       const report: typeof lease.onSettled = (outcome) => this.#call(() => onSettled(outcome, record))
       lease.onSettled = report
     }
-    const cancelTimeout =
-      handlerTimeoutMs === null
-        ? null
-        : this.#cluster.ports.clock.after(handlerTimeoutMs, () => this.#timeOut(lease, record))
-    this.#running.set(lease, cancelTimeout)
     const { clock } = this.#cluster.ports
-    const startMs = clock.monotonicMs()
-    void this.#handle(lease, record, cancelTimeout).then(() => {
-      cancelTimeout?.()
-      const durationMs = clock.monotonicMs() - startMs
-      this.#onHandled(durationMs)
-      this.#running.delete(lease)
-      this.adaptivePrefetch.noteHandled(durationMs, this.#heldCount)
-      if (this.#timedOut.delete(lease) && this.#timedOut.size < this.#concurrency) this.#endStuck()
-      this.#leaveOverdue(lease)
+    const call = new HandlerCall(lease, clock.monotonicMs(), this.#callOwner)
+    if (handlerTimeoutMs !== null)
+      call.cancelTimeout = clock.after(handlerTimeoutMs, () => this.#timeOut(call, record))
+    this.#running.set(lease, call)
+    void this.#handle(call, record).then(() => {
+      call.cancelTimeout?.()
+      call.cancelGrace?.()
+      if (this.#abandoned.delete(call)) this.#abandonBlocking()
+      else this.#freeSlot(call)
       this.#dispatch()
     })
+  }
+
+  #freeSlot(call: HandlerCall): void {
+    const durationMs = this.#cluster.ports.clock.monotonicMs() - call.startMs
+    this.#onHandled(durationMs)
+    this.#running.delete(call.lease)
+    this.adaptivePrefetch.noteHandled(durationMs, this.#heldCount)
+    if (call.interruption === null) return
+    if (this.#overdue.get(jobKey(call.lease)) === call) this.#overdue.delete(jobKey(call.lease))
+    if (this.#blocking.delete(call)) this.#checkStuck()
+    const retry = call.takeRetry()
+    if (this.#isStuck || this.#isPaused) retry?.releaseUnstarted()
+    else if (retry !== null) this.#waiting.push(retry)
   }
 
   /**
@@ -353,25 +347,16 @@ export class HandlerPool<K, V> {
     this.#dispatch()
   }
 
-  async #handle(
-    lease: RecordLease,
-    record: QueueRecord<K, V>,
-    cancelTimeout: (() => void) | null,
-  ): Promise<void> {
-    const { handler, hooks } = this.#config
+  async #handle(call: HandlerCall, record: QueueRecord<K, V>): Promise<void> {
+    const { lease } = call
+    const { handler } = this.#config
     try {
-      await handler(
-        record,
-        hooks !== undefined
-          ? new Context(lease, cancelTimeout, this.#isHeld)
-          : {
-              get signal() {
-                return lease.signal
-              },
-            },
-      )
-      lease.finish('accept')
+      await handler(record, call)
+      if (call.isOverruled) this.#releaseInterrupted(call)
+      else lease.finish('accept')
     } catch (thrown) {
+      // The lease then has its verdict, so the error is not reported.
+      if (call.isOverruled) this.#releaseInterrupted(call)
       const retry = thrown instanceof RetryError ? thrown : null
       if (retry?.usesAttempt === false) {
         this.#postpone(lease, record, retry)
@@ -390,7 +375,13 @@ export class HandlerPool<K, V> {
 
   /** Releases a record whose attempt has failed, or rejects it if that was the last attempt that the job allows itself. */
   #retry(lease: RecordLease, reason: string, afterMs?: number): void {
-    const delayMs = this.#config.hooks?.retryDelayOf(lease.record!) ?? null
+    const { hooks } = this.#config
+    const delayMs = retryDelayOf(
+      lease.record!,
+      this.settings,
+      this.#cluster.ports.random,
+      hooks?.deliveryLimit,
+    )
     if (delayMs === 'never') lease.finish('reject', reason, null, 'last')
     else lease.finish('release', reason, afterMs ?? delayMs)
   }
@@ -414,77 +405,80 @@ export class HandlerPool<K, V> {
     this.#retry(lease, error.message.slice(0, REASON_LENGTH_MAX))
   }
 
-  #timeOut(lease: RecordLease, record: QueueRecord<K, V>): void {
-    this.#timedOut.add(lease)
-    const { handlerGraceMs } = this.#config
-    const nowMs = this.#cluster.ports.clock.monotonicMs()
-    const overdue = this.#findOverdue(lease) ?? {
-      hungAtMs: nowMs + HUNG_MS,
-      graceEndMs: nowMs,
-      handlers: new Set(),
-      isReported: false,
-      retry: null,
-    }
-    overdue.graceEndMs = nowMs + handlerGraceMs
-    overdue.handlers.add(lease)
-    this.#overdue.set(jobKey(lease), overdue)
-    this.#checkStuck()
-    if (!lease.isHeld) return
+  #timeOut(call: HandlerCall, record: QueueRecord<K, V>): void {
     const message = `Cannot process ${describe(record)}: the handler exceeded handlerTimeoutMs`
     const error = withoutFrames(new ClientError('CLIENT_TIMED_OUT', message, locationOf(record)))
-    this.#report(error, record)
-    this.#retry(lease, error.message)
-    lease.abort(error)
+    if (call.lease.isHeld && call.interruption === null) this.#report(error, record)
+    this.#overdue.set(jobKey(call.lease), call)
+    this.#interrupt(call, { cause: 'timeout', error }, true)
+    this.#startGrace(call)
   }
 
-  #findOverdue(lease: RecordLease): OverdueJob | null {
-    return this.#overdue.size === 0 ? null : (this.#overdue.get(jobKey(lease)) ?? null)
-  }
-
-  /**
-   * Whether a retry may overlap: start while a timed-out handler of the same record is still running. The retry may
-   * hang too and occupy its slot forever, so these limits apply. The examples are for a `concurrency` of 8.
-   *
-   * - Overlapping retries may occupy `OVERLAP_SHARE` of the slots, rounded down, and at least 1. Example: 3 slots.
-   * - For a record that already has an overlapping retry, that limit is 1 lower, which keeps a slot for another
-   *   record's retry. Example: the retry starts only if fewer than 2 overlapping retries are running.
-   * - Timed-out handlers and their retries together must leave 1 slot for other records. Example: they may occupy 7
-   *   slots. A `concurrency` of 2 is exempt, because no retry could overlap otherwise.
-   */
-  #mayOverlap({ handlers }: OverdueJob): boolean {
-    const concurrency = this.#concurrency
-    let heldCount = 0
-    for (const overdue of this.#overdue.values()) heldCount += overdue.handlers.size
-    const overlapsMax = Math.max(1, Math.floor(concurrency * OVERLAP_SHARE)) - (handlers.size > 1 ? 1 : 0)
-    return heldCount - this.#overdue.size < overlapsMax && heldCount < Math.max(2, concurrency - 1)
-  }
-
-  /**
-   * Makes a retry wait, without a slot, because the record's timed-out handler is still running. The retry tries to
-   * start again when that handler ends, or when `handlerGraceMs` runs out. If neither happens within `PARK_MS`, the
-   * record is released.
-   *
-   * @param graceMs - The remaining time of `handlerGraceMs`.
-   */
-  #park(lease: RecordLease, overdue: OverdueJob, graceMs: number): void {
-    const { clock } = this.#cluster.ports
-    takeRetry(overdue)
-    if (graceMs > 0 && graceMs <= PARK_MS) {
-      const cancel = clock.after(Math.ceil(graceMs), () => {
-        this.#resume(overdue)
-        this.#dispatch()
-      })
-      overdue.retry = { lease, cancel }
-      return
+  /** Aborts a handler's signal. Its record is released at once, or else keeps its key taken until the handler ends. */
+  #interrupt(call: HandlerCall, interruption: Interruption, keepsKey: boolean): void {
+    const { lease } = call
+    call.interruption ??= interruption
+    if (!lease.isHeld) return
+    if (!keepsKey || this.settings.limitsKeys !== true || lease.record!.key === null)
+      this.#releaseInterrupted(call)
+    else if (lease.reason !== KEY_HELD) {
+      lease.reason = KEY_HELD
+      if (lease.renewAtMs !== Infinity) lease.renewAtMs = 0
+      this.#onProgress()
     }
-    // Release the retry if it is still waiting for the old handler after `PARK_MS`. The reason `HUNG` can make that release count towards
-    // the delivery limit, so give the reason only if both of these hold:
-    // - The old handler is at least `HUNG_MS` past its timeout.
-    // - `handlerGraceMs` is over or infinite. Otherwise the record could reach the limit before its retry may start.
-    const isHung = clock.monotonicMs() >= overdue.hungAtMs && (graceMs <= 0 || graceMs === Infinity)
+    lease.abort(call.interruption.error)
+  }
+
+  #releaseInterrupted({ lease, interruption }: HandlerCall): void {
+    const { cause, error } = interruption!
+    this.#retry(lease, cause === 'timeout' ? error.message : reasonOf(error))
+  }
+
+  #startGrace(call: HandlerCall): void {
+    const { handlerGraceMs, graceHandsOverKeys } = this.#config
+    const onEnd = (): void => {
+      if (graceHandsOverKeys) this.#releaseInterrupted(call)
+      if (call.lease.isHeld)
+        this.#warn(
+          'Cannot free the key of a job: its aborted handler still runs. Make the handler honour its signal',
+          'client.key_held',
+          call.lease,
+        )
+      if (!this.#abandoned.has(call)) this.#blocking.set(call, false)
+      this.#abandonBlocking()
+      this.#dispatch()
+    }
+    if (handlerGraceMs !== Infinity)
+      call.cancelGrace ??= this.#cluster.ports.clock.after(handlerGraceMs, onEnd)
+    else if (!this.#abandoned.has(call)) this.#blocking.set(call, false)
+    this.#checkStuck()
+  }
+
+  /** Abandons the handlers whose grace has ended, up to the limit. */
+  #abandonBlocking(): void {
+    const limit = Math.max(ABANDONED_MAX, ABANDONED_ROUNDS_MAX * this.#concurrency)
+    for (const call of this.#blocking.keys()) {
+      if (this.#config.handlerGraceMs === Infinity || this.#abandoned.size >= limit) break
+      this.#abandoned.add(call)
+      this.#freeSlot(call)
+      this.#warn(
+        'Cannot end a handler within handlerGraceMs after its timeout; going on without it. Make the handler honour its signal',
+        'client.handler_abandoned',
+        call.lease,
+      )
+    }
+    this.#checkStuck()
+  }
+
+  /** Makes a retry wait, without a slot, until the timed-out handler has freed its own. After `PARK_MS`, the record is released. */
+  #park(lease: RecordLease, overdue: HandlerCall): void {
+    const { clock } = this.#cluster.ports
+    const hungAtMs = overdue.startMs + this.#config.handlerTimeoutMs! + HUNG_MS
+    const isHung = this.#blocking.has(overdue) && clock.monotonicMs() >= hungAtMs
+    overdue.takeRetry()
     overdue.retry = { lease, cancel: clock.after(PARK_MS, () => lease.releaseUnstarted(isHung ? HUNG : '')) }
-    if (!isHung || overdue.isReported) return
-    overdue.isReported = true
+    if (!isHung || this.#blocking.get(overdue) === true) return
+    this.#blocking.set(overdue, true)
     this.#warn(
       'Cannot retry a job: its timed-out handler still runs. Restart the worker, and make the handler honour its signal',
       'client.handler_hung',
@@ -492,29 +486,12 @@ export class HandlerPool<K, V> {
     )
   }
 
-  #resume(overdue: OverdueJob): void {
-    const retry = takeRetry(overdue)
-    if (this.#isStuck || this.#isPaused) retry?.releaseUnstarted()
-    else if (retry !== null) this.#waiting.push(retry)
-  }
-
-  /**
-   * Called when a handler has ended. If the handler had timed out or was an overlapping retry, removes it from
-   * `#overdue`. The record's waiting redelivery, if any, then tries to start.
-   */
-  #leaveOverdue(lease: RecordLease): void {
-    const overdue = this.#findOverdue(lease)
-    if (overdue?.handlers.delete(lease) !== true) return
-    if (overdue.handlers.size === 0) this.#overdue.delete(jobKey(lease))
-    this.#resume(overdue)
-  }
-
   #checkStuck(): void {
-    if (this.#concurrency === 0 || this.#timedOut.size < this.#concurrency || this.#abandonedBy !== null)
-      return
-    this.#cancelStuckCheck ??= this.#cluster.ports.clock.after(this.#config.handlerTimeoutMs!, () =>
-      this.#reportStuck(),
-    )
+    if (this.#concurrency === 0 || this.#blocking.size < this.#concurrency) this.#endStuck()
+    else
+      this.#cancelStuckCheck ??= this.#cluster.ports.clock.after(this.#config.handlerTimeoutMs!, () =>
+        this.#reportStuck(),
+      )
   }
 
   #endStuck(): void {
@@ -605,41 +582,6 @@ export class HandlerPool<K, V> {
         }),
       )
   }
-}
-
-class Context implements HookedContext {
-  readonly #lease: RecordLease
-  readonly #cancelTimeout: (() => void) | null
-  readonly #isHeld: (lease: RecordLease) => boolean
-
-  constructor(
-    lease: RecordLease,
-    cancelTimeout: (() => void) | null,
-    isHeld: (lease: RecordLease) => boolean,
-  ) {
-    this.#isHeld = isHeld
-    this.#lease = lease
-    this.#cancelTimeout = cancelTimeout
-  }
-
-  get signal(): AbortSignal {
-    return this.#lease.signal
-  }
-
-  isHeld(): boolean {
-    return this.#isHeld(this.#lease)
-  }
-
-  endTimeout(): void {
-    this.#cancelTimeout?.()
-  }
-}
-
-function takeRetry(overdue: OverdueJob): RecordLease | null {
-  const { retry } = overdue
-  retry?.cancel()
-  overdue.retry = null
-  return retry?.lease ?? null
 }
 
 function jobKey({ partition, firstOffset }: RecordLease): string {

@@ -15,8 +15,8 @@ export interface QueueRecord<K = RecordBytes | null, V = RecordBytes | null> ext
 
 /**
  * Processes one record. If the handler returns, the record is accepted. If it throws, the record is released for a
- * retry, or rejected without one if the error is a `RejectError`. The signal is aborted when the worker no longer holds
- * the record's lock; it is not aborted when a graceful stop (drain) begins.
+ * retry, or rejected without one if the error is a `RejectError`. The signal is aborted at a timeout, and when the worker
+ * loses the record's lock; it is not aborted when a graceful stop (drain) begins.
  */
 export type QueueHandler<K, V> = (
   record: QueueRecord<K, V>,
@@ -60,19 +60,20 @@ export interface QueueRunOptions<K = RecordBytes | null, V = RecordBytes | null>
   readonly signal?: AbortSignal | undefined
   /**
    * How long a stopping worker waits for its handlers, in ms. The records of unfinished handlers are then released.
-   * With `Infinity`, it waits until they end. Default 30,000.
+   * With `Infinity`, it waits until they end. Default 30,000; a record whose key the queue limits then stays locked, and
+   * the worker keeps waiting, until its handler ends.
    */
   readonly drainTimeoutMs?: number | undefined
-  /** How long a handler may run, in ms. Its record is then released. Default: no limit. */
+  /** How long a handler may run, in ms. Its signal then aborts, and the attempt has failed. Default: no limit. */
   readonly handlerTimeoutMs?: number | undefined
   /**
-   * How long a retry waits for the record's timed-out handler to end, in ms from the timeout. This applies only if the
-   * same worker receives the record again. After this time, the retry may start while the old handler is still running.
-   * Both handlers then count towards `concurrency`. With `Infinity`, they never run at the same time. Default 5,000.
+   * How long a timed-out handler keeps its slot, in ms. It is then abandoned: it no longer counts towards `concurrency`,
+   * and a retry may start beside it. With `Infinity`, it is never abandoned. Default 5,000; a record whose key the queue
+   * limits then stays locked until its handler ends.
    */
   readonly handlerGraceMs?: number | undefined
   /**
-   * Whether `run` rejects with `CLIENT_TIMED_OUT` when all `concurrency` handlers have timed out and keep running.
+   * Whether `run` rejects with `CLIENT_TIMED_OUT` when all `concurrency` handlers have timed out and cannot be abandoned.
    * Default false: the worker only logs a warning.
    */
   readonly rejectWhenStuck?: boolean | undefined
@@ -102,12 +103,17 @@ export interface RunConfig<K, V> extends Pick<QueueRunOptions<K, V>, 'onError' |
   readonly drainTimeoutMs: number
   readonly handlerTimeoutMs: number | null
   readonly handlerGraceMs: number
+  /** Whether the end of the drain, or of the grace, frees the key of a running handler. It does if the application chose that time. */
+  readonly drainHandsOverKeys: boolean
+  readonly graceHandsOverKeys: boolean
   readonly rejectWhenStuck: boolean
   readonly reconnectGraceMs: number
   readonly hooks?: WorkerHooks | undefined
+  /** Called for each response of a Millrace broker, before its records start. */
+  readonly onSettings?: (settings: ReportedSettings) => void
 }
 
-/** The settings of a queue that a worker of `client.jobs` follows. */
+/** The settings of a queue that a worker follows. */
 export type ReportedSettings = Partial<
   Pick<
     QueueSettings,
@@ -131,18 +137,18 @@ export interface WorkerSetup {
   readonly missingTopics: readonly string[]
 }
 
-/** What `client.jobs` adds to a worker. Its handler also gets a `HookedContext`. */
+/** What `client.jobs` adds to a worker. */
 export interface WorkerHooks extends Pick<WorkerSetup, 'setUp'> {
   readonly concurrency: ConcurrencyControl | undefined
-  /** The delay after a failed attempt, in ms: null for the queue's backoff, and 'never' if the attempt was the job's last. */
-  retryDelayOf(record: QueueRecord): number | null | 'never'
-  /** Called for each response of a Millrace broker, before its records start. */
-  onSettings(settings: ReportedSettings): void
+  /** The handle's `deliveryLimit`, if the queue may not have it. A job's own limit wins. */
+  readonly deliveryLimit: number
+  readonly onSettings: NonNullable<RunConfig<never, never>['onSettings']>
 }
 
+/** What the pool passes to its handler. The application's handler gets a plain object instead. */
 export interface HookedContext {
   readonly signal: AbortSignal
-  /** Whether the worker still holds the record. Unlike `signal`, it allocates nothing. */
+  /** Whether the handler's result can still decide the record's verdict. Unlike `signal`, it allocates nothing. */
   isHeld(): boolean
   /** Ends `handlerTimeoutMs`. The record keeps its slot and its lock until the handler returns. */
   endTimeout(): void
@@ -229,6 +235,8 @@ export function runConfig<K, V>(
     concurrency: wholeNumber('concurrency', options.concurrency ?? 8, 1, RECORDS_MAX),
     prefetch: prefetch === null ? null : wholeNumber('prefetch', prefetch, 0, RECORDS_MAX),
     drainTimeoutMs: drainTimeoutMs === Infinity ? Infinity : wholeNumber('drainTimeoutMs', drainTimeoutMs, 0),
+    drainHandsOverKeys: typeof options.drainTimeoutMs === 'number',
+    graceHandsOverKeys: options.handlerGraceMs !== undefined,
     rejectWhenStuck: flag('rejectWhenStuck', options.rejectWhenStuck ?? false),
     reconnectGraceMs: wholeNumber('reconnectGraceMs', options.reconnectGraceMs ?? 5000, 0, 0x7fff_ffff),
     handlerTimeoutMs:

@@ -6,7 +6,7 @@
  * Releasing those records instead could dead-letter a record that no handler has seen. A Kafka broker counts such a
  * release as a delivery, because it ignores Millrace's `isUnstarted` flag.
  *
- * If the drain times out, the records that have not started get no acknowledgement. Their locks end when the share
+ * If the drain times out on Kafka, the records that have not started get no acknowledgement. Their locks end when the share
  * session closes, which looks to the broker like a crash of the worker. Even if that happens repeatedly, a record
  * reaches a handler before its delivery limit. Before the last allowed delivery, the broker marks the record as a
  * "suspect" (a possible cause of crashes). A suspect is delivered alone, so its handler starts at once.
@@ -84,6 +84,7 @@ export class QueueWorker<K, V> {
         error,
       })
       this.#wakeSessions()
+      this.#onPoolChange?.()
     })
     this.#expiryAlarm = new Alarm(clock, () => {
       this.#leases.expire(clock.monotonicMs())
@@ -107,7 +108,7 @@ export class QueueWorker<K, V> {
       (durationMs) => this.#host.slots.urgencies.noteFreed(durationMs),
       (error) => {
         this.#fail(error)
-        this.#leases.drop(this.#pool.abandon(error))
+        this.#leases.drop(this.#pool.stopWaiting(error, false))
       },
       (lease) => {
         // After a stall, a handler can continue before the expiry timer fires.
@@ -122,7 +123,7 @@ export class QueueWorker<K, V> {
     const slots = new FetchSlots(clock, {
       demand,
       isIdle: () => this.#pool.isIdle,
-      leaseCount: () => this.#leases.count,
+      leaseCount: () => this.#leases.count - this.#pool.heldKeyCount,
       wake: this.#wakeSessions,
     })
     this.#host = {
@@ -140,7 +141,9 @@ export class QueueWorker<K, V> {
       hasOneBroker: () => this.#brokerCount === 1,
       onSettings: (settings) => {
         this.#pool.brokerPostpones = settings !== null
-        if (settings !== null) config.hooks?.onSettings(settings)
+        if (settings === null) return
+        this.#pool.settings = { ...this.#pool.settings, ...settings }
+        config.onSettings?.(settings)
       },
       onFetched: (partition, leases, times, brokerTimeMs) => {
         for (const { record } of leases) if (record !== null) this.#earlyJobs.check(record, brokerTimeMs)
@@ -205,11 +208,14 @@ export class QueueWorker<K, V> {
 
   /**
    * Waits for the handlers to end and for their records to be acknowledged. `drainTimeoutMs` limits the wait for
-   * handlers. Once they have ended, `closeTimeoutMs` limits the wait for brokers.
+   * handlers, except those that hold a key. Once they have ended, `closeTimeoutMs` limits the wait for brokers.
    */
   async #drain(): Promise<void> {
     const { ports, closeTimer } = this.#cluster
-    const { group, drainTimeoutMs } = this.#config
+    const { group, drainTimeoutMs, drainHandsOverKeys } = this.#config
+    const isDone = (): boolean => this.#pool.isIdle && this.#pool.heldKeyCount === 0
+    let hasTimedOut = false
+    let cancelLast: Cancel | undefined
     let cancelWait: Cancel | null = null
     let onIdle: (() => void) | null = null
     const stopWaiting = (): void => {
@@ -217,21 +223,23 @@ export class QueueWorker<K, V> {
       cancelWait = null
     }
     this.#onPoolChange = () => {
-      if (!this.#pool.isIdle) {
+      if (!isDone()) {
         stopWaiting()
         return
       }
       cancelWait ??= closeTimer.start(() => this.#stopWaitingForBrokers())
+      if (hasTimedOut)
+        cancelLast ??= closeTimer.start(() => this.#stopWaitingForBrokers(), LAST_ACKNOWLEDGEMENT_MS)
       onIdle?.()
     }
     this.#onPoolChange()
-    let cancelLast: Cancel | undefined
     const onTimeout = (): void => {
       const message = 'Cannot finish all records within drainTimeoutMs; releasing the rest'
-      if (!this.#pool.isIdle)
-        ports.logger.warn(message, { event: 'client.drain_timeout', group, drainTimeoutMs })
-      this.#leases.drop(this.#pool.abandon(new ClientError('CLIENT_CLOSED', message)))
-      cancelLast = closeTimer.start(() => this.#stopWaitingForBrokers(), LAST_ACKNOWLEDGEMENT_MS)
+      if (!isDone()) ports.logger.warn(message, { event: 'client.drain_timeout', group, drainTimeoutMs })
+      hasTimedOut = true
+      this.#leases.drop(
+        this.#pool.stopWaiting(new ClientError('CLIENT_CLOSED', message), !drainHandsOverKeys),
+      )
     }
     const cancelTimeout = drainTimeoutMs === Infinity ? null : ports.clock.after(drainTimeoutMs, onTimeout)
     // Wait for every session to close. A leader change may add a session meanwhile; the Map iterator visits that one
@@ -240,6 +248,7 @@ export class QueueWorker<K, V> {
     // Wait for handlers that are still running after they have lost their locks.
     if (!this.#pool.isIdle) await new Promise<void>((resolve) => (onIdle = resolve))
     this.#onPoolChange = null
+    this.#pool.close()
     stopWaiting()
     cancelTimeout?.()
     cancelLast?.()

@@ -1,6 +1,7 @@
 /** The public API of a work queue on a share group (KIP-932). The implementation is in queue-worker.ts. */
 import { checkOptions, SIGNAL_OPTION } from '../check-options.ts'
 import type { RecordBytes } from '../consumed-bytes.ts'
+import { loadModule } from '../../base/module-loads.ts'
 import { onAbort } from '../../base/on-abort.ts'
 import { abortable } from '../abortable-waits.ts'
 import { ClientError } from '../client-error.ts'
@@ -16,6 +17,7 @@ import {
   type QueueRunOptions,
   type RunConfig,
   type WorkerHooks,
+  type WorkerSetup,
 } from './queue-options.ts'
 import { QueueWorker } from './queue-worker.ts'
 import { despiteOutage, setUpWorker } from './worker-setup.ts'
@@ -149,14 +151,20 @@ export class Queue<K = RecordBytes | null, V = RecordBytes | null> {
     const missingTopics = hooks === undefined ? await despiteOutage(cluster, () => setUp(signal), signal) : []
     if (missingTopics === null || signal.aborted) return
     const handler = tracedHandler(cluster.config.clientId, group, config.handler as RecordHandler<K, V>)
-    const worker = new QueueWorker(
-      cluster,
-      { ...this.#config, ...config, handler, hooks, setUp, missingTopics },
-      () => {
-        this.#isReady = true
-        for (const { resolve } of this.#readyWaiters.splice(0)) resolve()
-      },
+    const run = { ...config, handler, hooks, setUp, missingTopics }
+    if (hooks !== undefined) return this.#runWorker({ ...run, onSettings: hooks.onSettings }, signal)
+    const { withOutcomes } = await loadModule(() => import('../jobs/plain-worker.ts'))
+    await withOutcomes<K, V>(cluster, group, handler, (parts) =>
+      this.#runWorker({ ...run, ...parts }, signal),
     )
+  }
+
+  async #runWorker(config: RunConfig<K, V> & WorkerSetup, signal: AbortSignal): Promise<void> {
+    if (signal.aborted) return
+    const worker = new QueueWorker(this.#cluster, { ...this.#config, ...config }, () => {
+      this.#isReady = true
+      for (const { resolve } of this.#readyWaiters.splice(0)) resolve()
+    })
     this.#worker = worker
     if (this.#isPaused) worker.setPaused(true)
     onAbort(signal, () => worker.stop())

@@ -14,7 +14,9 @@ import type { Cancel, Clock } from '../../../env/index.ts'
  * The maximum number of abandoned handlers (hung handlers that the member no longer waits for) that may still be running. Each
  * one keeps its batch in memory.
  */
-const ABANDONED_MAX = 100
+export const ABANDONED_MAX = 100
+/** Where records run in parallel, the limit is at least this multiple of `concurrency`. */
+export const ABANDONED_ROUNDS_MAX = 10
 
 export interface Deadline {
   /**

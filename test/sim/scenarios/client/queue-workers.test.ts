@@ -410,7 +410,7 @@ describe('a worker', () => {
     await world.clock.advance(3000)
     expect(count).toBe(2)
     expect(await describeQueue()).toMatchObject({ depth: 0, deadLettered: 0 })
-    expect(logged(world, 'client.handler_overlap')).toHaveLength(1)
+    expect(logged(world, 'client.handler_abandoned')).toHaveLength(1)
   })
 
   it('starts the retry as soon as the timed-out handler ends within the grace period', async () => {
@@ -439,41 +439,6 @@ describe('a worker', () => {
     }
   })
 
-  it.each([
-    [3, 0],
-    [4, 0],
-    [4, 40_000],
-    [6, 40_000],
-    [8, 0],
-    [8, 40_000],
-  ])('keeps one of %i slots from two jobs that always hang, sent %i ms apart', async (concurrency, gapMs) => {
-    const { world, send, work } = await start(ONE)
-    const runs = []
-    work('first', ({ value }) => (runs.push(value), value === 'hangs' && NEVER), {
-      handlerTimeoutMs: 500,
-      concurrency,
-    })
-    for (const waitMs of [gapMs, 90_000]) {
-      await send(['hangs'])
-      await world.clock.advance(waitMs)
-    }
-    expect(runs.length).toBeLessThan(concurrency)
-    await send(['fine'])
-    await world.clock.advance(1000)
-    expect(runs.at(-1)).toBe('fine')
-  })
-
-  it('keeps a slot from four jobs that always hang, however they arrive', async () => {
-    const { world, send, work } = await start(ONE)
-    const runs = []
-    work('first', ({ value }) => (runs.push(value), value === 'hangs' && NEVER), { handlerTimeoutMs: 500 })
-    for (const value of ['hangs', 'hangs', 'hangs', 'hangs', 'fine']) {
-      await send([value])
-      await world.clock.advance(25_000)
-    }
-    expect(runs.at(-1)).toBe('fine')
-  })
-
   it('uses no attempt while a job waits out a long grace period for the second time', async () => {
     const { world, send, work, describeQueue } = await start(ONE)
     let count = 0
@@ -488,7 +453,12 @@ describe('a worker', () => {
     const { world, send, work } = await start(ONE)
     const runs = []
     await send(['hangs'])
-    work('first', () => (runs.push('first'), NEVER), { handlerTimeoutMs: 500, concurrency: 1, prefetch: 1 })
+    work('first', () => (runs.push('first'), NEVER), {
+      handlerTimeoutMs: 500,
+      handlerGraceMs: Infinity,
+      concurrency: 1,
+      prefetch: 1,
+    })
     await world.clock.advance(20_000)
     expect(logged(world, 'client.worker_stuck')).toHaveLength(1)
     work('second', ({ deliveryCount }) => runs.push(deliveryCount))
@@ -537,7 +507,13 @@ describe('a worker', () => {
       const { world, send, work } = await start(ONE)
       const events = []
       await send(numbered(3))
-      const options = { handlerTimeoutMs: 500, concurrency: 2, prefetch: 1, rejectWhenStuck }
+      const options = {
+        handlerTimeoutMs: 500,
+        handlerGraceMs: Infinity,
+        concurrency: 2,
+        prefetch: 1,
+        rejectWhenStuck,
+      }
       work('first', () => NEVER, options).running.catch(({ code }) => events.push(code))
       await world.clock.advance(3000)
       expect(logged(world, 'client.worker_stuck')).toHaveLength(1)

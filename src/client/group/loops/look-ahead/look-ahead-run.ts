@@ -6,6 +6,7 @@
  *
  * Invariant: the result of an abandoned handler is ignored, and its records are delivered again.
  */
+import { ABANDONED_ROUNDS_MAX } from '../../handover/handler-deadlines.ts'
 import { Alarm } from '../../../../base/alarm.ts'
 import { groupBy } from '../../../../base/group-by.ts'
 import { onAbort } from '../../../../base/on-abort.ts'
@@ -20,11 +21,6 @@ import { TimedOutRecords } from './timed-out-records.ts'
 
 /** How many records a partition may be ahead of its oldest unfinished one. A commit's metadata has room for twice as many. */
 const LOOK_AHEAD_RECORDS = 10_000
-/**
- * The limit on hung handlers that the member no longer waits for, as a multiple of `concurrency`. At the limit, the member waits
- * for one of them to end.
- */
-const ABANDONED_ROUNDS_MAX = 10
 
 /** The records of one call of the handler. */
 export interface Call<K, V> {

@@ -1,0 +1,67 @@
+/** One call of a queue's handler: its context, and whether the worker has interrupted it. */
+import type { Cancel } from '../../env/index.ts'
+import type { HookedContext } from './queue-options.ts'
+import type { RecordLease } from './record-lease.ts'
+
+export interface Interruption {
+  /** `timeout`: `handlerTimeoutMs` has passed. `drain`: `drainTimeoutMs` has passed. */
+  readonly cause: 'timeout' | 'drain'
+  /** The reason of the handler's signal. */
+  readonly error: Error
+}
+
+export interface CallOwner {
+  /** Whether a lease is still held. It checks the lock's expiry on the clock. */
+  readonly isHeld: (lease: RecordLease) => boolean
+}
+
+export class HandlerCall implements HookedContext {
+  readonly lease: RecordLease
+  /** On the monotonic clock. */
+  readonly startMs: number
+  interruption: Interruption | null = null
+  cancelTimeout: Cancel | null = null
+  cancelGrace: Cancel | null = null
+  /** A new delivery of the same record, which waits for this call to end or to be abandoned. */
+  retry: { readonly lease: RecordLease; readonly cancel: Cancel } | null = null
+  readonly #owner: CallOwner
+  #hasTakenSignal = false
+  /** Whether the application's handler has returned without an interruption, and only its result remains to be stored. */
+  #hasReturned = false
+
+  constructor(lease: RecordLease, startMs: number, owner: CallOwner) {
+    this.lease = lease
+    this.startMs = startMs
+    this.#owner = owner
+  }
+
+  get signal(): AbortSignal {
+    this.#hasTakenSignal = true
+    return this.lease.signal
+  }
+
+  /**
+   * Whether the interruption decides the record's verdict, whatever the handler does. A handler that never took its signal cannot
+   * have noticed the end of a drain, so its own result counts.
+   */
+  get isOverruled(): boolean {
+    if (this.interruption === null || this.#hasReturned) return false
+    return this.interruption.cause !== 'drain' || this.#hasTakenSignal
+  }
+
+  isHeld(): boolean {
+    return !this.isOverruled && this.#owner.isHeld(this.lease)
+  }
+
+  endTimeout(): void {
+    this.cancelTimeout?.()
+    this.#hasReturned = !this.isOverruled
+  }
+
+  takeRetry(): RecordLease | null {
+    const { retry } = this
+    retry?.cancel()
+    this.retry = null
+    return retry?.lease ?? null
+  }
+}

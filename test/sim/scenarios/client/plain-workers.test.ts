@@ -1,0 +1,43 @@
+/** Both kinds of worker apply a job's own attempts, and store outcomes. */
+import { describe, expect, it, onTestFinished } from 'vitest'
+import { simulate } from '../../../../src/testing.ts'
+
+async function start(kind, settings = {}) {
+  const world = await simulate({ brokers: 1 })
+  onTestFinished(() => world.close())
+  const jobs = world.client('operator').jobs('q', { outcomes: true, ...settings })
+  await world.run(jobs.configure())
+  const client = world.client('worker')
+  const worker = kind === 'handle' ? client.jobs('q') : client.queue({ group: 'q', topics: ['q'] })
+  return { world, jobs, client, work: (handler) => void worker.run(handler, { onError: () => undefined }) }
+}
+
+describe.each(['handle', 'client.queue()'])('a worker of the %s', (kind) => {
+  it("follows a job's own limit and backoff", async () => {
+    const { world, jobs, work } = await start(kind)
+    const job = await world.run(jobs.add(1, { deliveryLimit: 2, retryBackoffMs: 20_000 }))
+    const times = []
+    work(() => {
+      times.push(world.clock.elapsedMs)
+      throw new Error('down')
+    })
+    await expect(world.run(job.result())).rejects.toMatchObject({ state: 'failed', reason: 'down' })
+    expect(times).toHaveLength(2)
+    expect(times[1] - times[0]).toBeGreaterThan(15_000)
+  })
+
+  it('stores the result of each job of a name', async () => {
+    const { world, jobs, work } = await start(kind)
+    work(({ offset }) => ({ offset }))
+    for (const offset of [0, 1]) {
+      await world.run(jobs.add(1, { name: 'same' }))
+      expect(await world.run(jobs.result('same'))).toEqual({ offset })
+    }
+  })
+})
+
+it('add refuses more than 100 attempts', async () => {
+  const { world, jobs } = await start('handle')
+  await world.run(jobs.add(1, { deliveryLimit: 100 }))
+  await expect(world.run(jobs.add(1, { deliveryLimit: 101 }))).rejects.toThrow(/deliveryLimit.*100/)
+})
