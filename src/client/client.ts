@@ -24,7 +24,7 @@ import type { JobsSettings } from './jobs/jobs-types.ts'
 import { Producer } from './producer/producer.ts'
 import type { ProducerOptions } from './producer/producer-options.ts'
 import { Queue } from './queue/queue.ts'
-import type { QueueOptions } from './queue/queue-options.ts'
+import type { QueueOptions, RunPlainWorker } from './queue/queue-options.ts'
 import { SchemaRegistry } from './schemas/schema-registry.ts'
 import type { SchemaRegistryOptions } from './schemas/schema-types.ts'
 import { text, type Payload, type Serde } from './serde.ts'
@@ -121,7 +121,9 @@ export class Client {
    * @throws {ClientError} `CLIENT_BAD_ARGUMENT`.
    */
   queue<K = ConsumedBytes | null, V = ConsumedBytes | null>(options: QueueOptions<K, V>): Queue<K, V> {
-    return this.#opened(new Queue(this.#cluster, options, this.#onClosed))
+    const runPlain: RunPlainWorker = async (...args) =>
+      (await loadModule(() => import('./jobs/plain-worker.ts'))).runPlainWorker(this.#cluster, ...args)
+    return this.#opened(new Queue(this.#cluster, options, this.#onClosed, runPlain))
   }
 
   /**

@@ -4,13 +4,18 @@ import { RETRY_AFTER_MS_MAX } from '../../protocol/messages/share-acknowledge.ts
 import type { RecordHeader } from '../../records/batch-builder.ts'
 import { parseNotBefore as parseWholeNumber } from '../../records/not-before.ts'
 import { wholeNumber } from '../client-options.ts'
-import type { QueueRecord, ReportedSettings } from '../queue/queue-options.ts'
+import type { JobRules, QueueRecord, ReportedSettings } from '../queue/queue-options.ts'
 
 /** A job's own values for the queue's settings of the same names. Undefined means the queue's setting. */
 export interface JobAttempts {
   readonly deliveryLimit?: number | undefined
   readonly retryBackoffMs?: number | undefined
   readonly retryBackoffMaxMs?: number | undefined
+}
+
+export interface HandleLimits {
+  /** The handle's `deliveryLimit`, if the queue may not have it. A job's own limit wins. */
+  readonly deliveryLimit: number
 }
 
 /** The backoff of a new queue. It is assumed while the worker does not know the queue's settings. */
@@ -42,13 +47,22 @@ export function isAttemptHeader(key: string): boolean {
   return OPTIONS.some(({ header }) => header === key)
 }
 
+export function attemptRules(
+  random: Pick<Random, 'below'>,
+  handle?: HandleLimits,
+): Omit<JobRules, 'onSettings'> {
+  return {
+    retryDelayOf: (record, settings) => retryDelayOf(record, settings, random, handle?.deliveryLimit),
+  }
+}
+
 /**
  * Decides what follows a failed attempt, by the broker's formula. The queue's settings stand in for the options that the job lacks.
  *
  * @param workerLimit - The limit of a job that has none of its own.
  * @returns The delay in ms; null if the job has no backoff of its own; 'never' if it has reached its own limit.
  */
-export function retryDelayOf(
+function retryDelayOf(
   { headers, deliveryCount }: QueueRecord,
   queue: ReportedSettings,
   random: Pick<Random, 'below'>,

@@ -10,16 +10,14 @@ import {
 } from '../queue/queue-options.ts'
 import { despiteOutage } from '../queue/worker-setup.ts'
 import { text, type Deserializer } from '../serde.ts'
+import { attemptRules, type HandleLimits } from './job-attempts.ts'
 import type { JobsHost } from './jobs.ts'
 import type { JobHandler, JobsRunOptions, RunningJob } from './jobs-types.ts'
 import { nameOf, OutcomeSender } from './outcome-sender.ts'
 import { QueueFollower } from './queue-follower.ts'
 import { topicOfPriority, type QueueLayout } from './queue-layout.ts'
 
-export interface WorkerLayout extends QueueLayout {
-  /** The handle's `deliveryLimit`, if the queue may not have it. */
-  readonly deliveryLimit: number
-}
+export type WorkerLayout = QueueLayout & HandleLimits
 
 export interface WorkerHost<V> extends Pick<JobsHost, 'cluster' | 'queue'> {
   readonly deserialize: Deserializer<V | null>
@@ -76,8 +74,10 @@ async function work<V, R>(
   queue.hooks = {
     concurrency: host.concurrency,
     setUp: (signal) => abortable(host.prepare(), 'Cannot run the jobs', signal).then(() => []),
-    deliveryLimit: layout.deliveryLimit,
-    onSettings: (settings) => follower.follow(settings),
+    rules: {
+      ...attemptRules(host.cluster.ports.random, layout),
+      onSettings: (settings) => follower.follow(settings),
+    },
   }
   try {
     // Do not start the worker if the client is being closed.

@@ -1,14 +1,15 @@
-/** Makes a worker of `client.queue()` store outcomes, as a worker of `client.jobs` does. */
+/** Makes a worker of `client.queue()` follow a job's own attempts and store outcomes, as a worker of `client.jobs` does. */
 import type { Cluster } from '../cluster/cluster.ts'
-import type { QueueHandler, RunConfig } from '../queue/queue-options.ts'
+import type { JobRules, QueueHandler } from '../queue/queue-options.ts'
+import { attemptRules } from './job-attempts.ts'
 import { OutcomeSender } from './outcome-sender.ts'
 import { QueueFollower } from './queue-follower.ts'
 
-export async function withOutcomes<K, V>(
+export async function runPlainWorker<K, V>(
   cluster: Cluster,
   groupId: string,
   handler: QueueHandler<K, V>,
-  run: (parts: Pick<RunConfig<K, V>, 'handler' | 'onSettings'>) => Promise<void>,
+  run: (handler: QueueHandler<K, V>, rules: JobRules) => Promise<void>,
 ): Promise<void> {
   const layout = { groupId, topic: groupId, priorities: [], hasOutcomes: false }
   const follower = new QueueFollower(cluster, layout, () => undefined)
@@ -21,8 +22,8 @@ export async function withOutcomes<K, V>(
     })
   const storing = sender.wrap(plain)
   try {
-    await run({
-      handler: (record, context) => (follower.hasOutcomes ? storing : plain)(record, context),
+    await run((record, context) => (follower.hasOutcomes ? storing : plain)(record, context), {
+      ...attemptRules(cluster.ports.random),
       // The worker reads only the topics that it was given, so it follows no priorities.
       onSettings: ({ outcomes = false }) => follower.follow({ outcomes }),
     })

@@ -22,7 +22,6 @@ import { decodeUtf8 } from '../../bytes/utf8.ts'
 import { REASON_LENGTH_MAX } from '../../protocol/messages/share-acknowledge.ts'
 import { KEY_HELD } from '../../queue-model/held-key.ts'
 import { jobNameOf } from '../../records/job-names.ts'
-import { retryDelayOf } from '../jobs/job-attempts.ts'
 import { ClientError, locationOf, toError } from '../client-error.ts'
 import type { Cluster } from '../cluster/cluster.ts'
 import { settledBy } from '../abortable-waits.ts'
@@ -31,7 +30,7 @@ import { ABANDONED_MAX, ABANDONED_ROUNDS_MAX } from '../group/handover/handler-d
 import { TimeSlice } from '../time-slice.ts'
 import { errorOf, reasonOf } from '../consumer/failure-reason.ts'
 import { partitionKey, type RecordLease } from './record-lease.ts'
-import type { QueueConfig, QueueRecord, ReportedSettings, RunConfig } from './queue-options.ts'
+import type { QueueRecord, ReportedSettings, WorkerConfig } from './queue-options.ts'
 import { RejectError } from '../consumer/reject-error.ts'
 import { DeserializerPending } from '../deserializer-pending.ts'
 import { AdaptivePrefetch } from './adaptive-prefetch.ts'
@@ -71,7 +70,7 @@ export class HandlerPool<K, V> {
   /** Until this time, records beyond `demand` are returned, on the monotonic clock. */
   #trimsUntilMs = -Infinity
   readonly #cluster: Cluster
-  readonly #config: QueueConfig<K, V> & RunConfig<K, V>
+  readonly #config: WorkerConfig<K, V>
   readonly #onProgress: () => void
   readonly #waiting = new Deque<RecordLease>()
   /** The leases that occupy a handler slot. The value is null while a deserializer is awaited. */
@@ -103,7 +102,7 @@ export class HandlerPool<K, V> {
    */
   constructor(
     cluster: Cluster,
-    config: QueueConfig<K, V> & RunConfig<K, V>,
+    config: WorkerConfig<K, V>,
     onProgress: () => void,
     onHandled: (durationMs: number) => void,
     onStuck: (error: Error) => void,
@@ -375,13 +374,7 @@ export class HandlerPool<K, V> {
 
   /** Releases a record whose attempt has failed, or rejects it if that was the last attempt that the job allows itself. */
   #retry(lease: RecordLease, reason: string, afterMs?: number): void {
-    const { hooks } = this.#config
-    const delayMs = retryDelayOf(
-      lease.record!,
-      this.settings,
-      this.#cluster.ports.random,
-      hooks?.deliveryLimit,
-    )
+    const delayMs = this.#config.rules.retryDelayOf(lease.record!, this.settings)
     if (delayMs === 'never') lease.finish('reject', reason, null, 'last')
     else lease.finish('release', reason, afterMs ?? delayMs)
   }

@@ -109,8 +109,6 @@ export interface RunConfig<K, V> extends Pick<QueueRunOptions<K, V>, 'onError' |
   readonly rejectWhenStuck: boolean
   readonly reconnectGraceMs: number
   readonly hooks?: WorkerHooks | undefined
-  /** Called for each response of a Millrace broker, before its records start. */
-  readonly onSettings?: (settings: ReportedSettings) => void
 }
 
 /** The settings of a queue that a worker follows. */
@@ -137,12 +135,30 @@ export interface WorkerSetup {
   readonly missingTopics: readonly string[]
 }
 
+/** The rules of jobs, which every worker follows. They are in src/client/jobs. */
+export interface JobRules {
+  /** The delay after a failed attempt, in ms: null for the queue's backoff, and 'never' if the attempt was the job's last. */
+  retryDelayOf(record: QueueRecord, settings: ReportedSettings): number | null | 'never'
+  /** Called for each response of a Millrace broker, before its records start. */
+  onSettings(settings: ReportedSettings): void
+}
+
 /** What `client.jobs` adds to a worker. */
 export interface WorkerHooks extends Pick<WorkerSetup, 'setUp'> {
   readonly concurrency: ConcurrencyControl | undefined
-  /** The handle's `deliveryLimit`, if the queue may not have it. A job's own limit wins. */
-  readonly deliveryLimit: number
-  readonly onSettings: NonNullable<RunConfig<never, never>['onSettings']>
+  readonly rules: JobRules
+}
+
+/** Calls `run` with what a worker without a handle needs: the rules, and a handler that also stores outcomes. */
+export type RunPlainWorker = <K, V>(
+  groupId: string,
+  handler: QueueHandler<K, V>,
+  run: (handler: QueueHandler<K, V>, rules: JobRules) => Promise<void>,
+) => Promise<void>
+
+/** All that a running worker is given. */
+export interface WorkerConfig<K, V> extends QueueConfig<K, V>, RunConfig<K, V>, WorkerSetup {
+  readonly rules: JobRules
 }
 
 /** What the pool passes to its handler. The application's handler gets a plain object instead. */

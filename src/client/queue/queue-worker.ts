@@ -24,7 +24,7 @@ import { FetchSlots } from './fetch-slots.ts'
 import { HandlerPool } from './handler-pool.ts'
 import { LeaseTable, type LockTimes } from './lease-table.ts'
 import { partitionKey, type RecordLease, type SharePartition } from './record-lease.ts'
-import type { QueueConfig, RunConfig, WorkerSetup } from './queue-options.ts'
+import type { WorkerConfig } from './queue-options.ts'
 import { ShareMembership } from './share-membership.ts'
 import { ShareSession, type SessionHost } from './share-session.ts'
 
@@ -36,7 +36,7 @@ const NO_LEADER = -1
 
 export class QueueWorker<K, V> {
   readonly #cluster: Cluster
-  readonly #config: QueueConfig<K, V> & RunConfig<K, V>
+  readonly #config: WorkerConfig<K, V>
   readonly #membership: ShareMembership
   readonly #pool: HandlerPool<K, V>
   readonly #host: SessionHost
@@ -67,11 +67,7 @@ export class QueueWorker<K, V> {
   #hasStoppedWaiting = false
 
   /** @param onReady - Called once, when every assigned partition has been fetched. */
-  constructor(
-    cluster: Cluster,
-    config: QueueConfig<K, V> & RunConfig<K, V> & WorkerSetup,
-    onReady: () => void,
-  ) {
+  constructor(cluster: Cluster, config: WorkerConfig<K, V>, onReady: () => void) {
     this.#cluster = cluster
     this.#config = config
     this.#topics = config.topics
@@ -143,7 +139,7 @@ export class QueueWorker<K, V> {
         this.#pool.brokerPostpones = settings !== null
         if (settings === null) return
         this.#pool.settings = { ...this.#pool.settings, ...settings }
-        config.onSettings?.(settings)
+        config.rules.onSettings(settings)
       },
       onFetched: (partition, leases, times, brokerTimeMs) => {
         for (const { record } of leases) if (record !== null) this.#earlyJobs.check(record, brokerTimeMs)

@@ -1,7 +1,6 @@
 /** The public API of a work queue on a share group (KIP-932). The implementation is in queue-worker.ts. */
 import { checkOptions, SIGNAL_OPTION } from '../check-options.ts'
 import type { RecordBytes } from '../consumed-bytes.ts'
-import { loadModule } from '../../base/module-loads.ts'
 import { onAbort } from '../../base/on-abort.ts'
 import { abortable } from '../abortable-waits.ts'
 import { ClientError } from '../client-error.ts'
@@ -11,13 +10,15 @@ import type { RecordHandler } from '../group/loops/workers.ts'
 import {
   queueConfig,
   runConfig,
+  type JobRules,
   type QueueConfig,
   type QueueHandler,
   type QueueOptions,
   type QueueRunOptions,
   type RunConfig,
+  type RunPlainWorker,
+  type WorkerConfig,
   type WorkerHooks,
-  type WorkerSetup,
 } from './queue-options.ts'
 import { QueueWorker } from './queue-worker.ts'
 import { despiteOutage, setUpWorker } from './worker-setup.ts'
@@ -31,6 +32,7 @@ export class Queue<K = RecordBytes | null, V = RecordBytes | null> {
   readonly #cluster: Cluster
   readonly #config: QueueConfig<K, V>
   readonly #onClosed: (queue: Queue<K, V>) => void
+  readonly #runPlain: RunPlainWorker
   readonly #closing = new AbortController()
   #running: Promise<void> | null = null
   #worker: QueueWorker<K, V> | null = null
@@ -41,7 +43,13 @@ export class Queue<K = RecordBytes | null, V = RecordBytes | null> {
   readonly #readyWaiters: { resolve: () => void; reject: (error: unknown) => void }[] = []
 
   /** @hidden */
-  constructor(cluster: Cluster, options: QueueOptions<K, V>, onClosed: (queue: Queue<K, V>) => void) {
+  constructor(
+    cluster: Cluster,
+    options: QueueOptions<K, V>,
+    onClosed: (queue: Queue<K, V>) => void,
+    runPlain: RunPlainWorker,
+  ) {
+    this.#runPlain = runPlain
     this.#cluster = cluster
     this.#config = queueConfig(options)
     this.#onClosed = onClosed
@@ -150,18 +158,15 @@ export class Queue<K = RecordBytes | null, V = RecordBytes | null> {
     // A handle has just set the queue up.
     const missingTopics = hooks === undefined ? await despiteOutage(cluster, () => setUp(signal), signal) : []
     if (missingTopics === null || signal.aborted) return
-    const handler = tracedHandler(cluster.config.clientId, group, config.handler as RecordHandler<K, V>)
-    const run = { ...config, handler, hooks, setUp, missingTopics }
-    if (hooks !== undefined) return this.#runWorker({ ...run, onSettings: hooks.onSettings }, signal)
-    const { withOutcomes } = await loadModule(() => import('../jobs/plain-worker.ts'))
-    await withOutcomes<K, V>(cluster, group, handler, (parts) =>
-      this.#runWorker({ ...run, ...parts }, signal),
-    )
+    const traced = tracedHandler(cluster.config.clientId, group, config.handler as RecordHandler<K, V>)
+    const run = (handler: QueueHandler<K, V>, rules: JobRules): Promise<void> =>
+      this.#runWorker({ ...this.#config, ...config, handler, hooks, rules, setUp, missingTopics }, signal)
+    await (hooks === undefined ? this.#runPlain<K, V>(group, traced, run) : run(traced, hooks.rules))
   }
 
-  async #runWorker(config: RunConfig<K, V> & WorkerSetup, signal: AbortSignal): Promise<void> {
+  async #runWorker(config: WorkerConfig<K, V>, signal: AbortSignal): Promise<void> {
     if (signal.aborted) return
-    const worker = new QueueWorker(this.#cluster, { ...this.#config, ...config }, () => {
+    const worker = new QueueWorker(this.#cluster, config, () => {
       this.#isReady = true
       for (const { resolve } of this.#readyWaiters.splice(0)) resolve()
     })

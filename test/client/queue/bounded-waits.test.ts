@@ -1,7 +1,7 @@
 /** The bounds on a due acknowledgement's wait, and on a freed slot's. */
 import { expect, it } from 'vitest'
 import { ClientError } from '../../../src/client/client-error.ts'
-import { retryDelayOf } from '../../../src/client/jobs/job-attempts.ts'
+import { attemptRules } from '../../../src/client/jobs/job-attempts.ts'
 import { LeaseTable } from '../../../src/client/queue/lease-table.ts'
 import { partitionKey, RecordLease } from '../../../src/client/queue/record-lease.ts'
 import { Urgencies } from '../../../src/client/queue/urgencies.ts'
@@ -83,5 +83,6 @@ it.each([
   ['1000', 100, 'never'],
 ])("puts a job's own limit of %s before a worker's of 2, in attempt %i", (own, deliveryCount, expected) => {
   const headers = own === null ? [] : [{ key: 'millrace-job-delivery-limit', value: Buffer.from(own) }]
-  expect(retryDelayOf({ headers, deliveryCount } as never, {}, { below: () => 0 }, 2)).toBe(expected)
+  const rules = attemptRules({ below: () => 0 }, { deliveryLimit: 2 })
+  expect(rules.retryDelayOf({ headers, deliveryCount } as never, {})).toBe(expected)
 })

@@ -67,6 +67,14 @@ export class QueueWorld {
     return ran
   }
 
+  /** Finishes jobs as one of Kafka's share consumers would: without outcomes. */
+  async workWithoutOutcomes() {
+    await this.run(this.admin.configureQueue('q', { outcomes: false }))
+    const ran = await this.work()
+    await this.run(this.admin.configureQueue('q', { outcomes: true }))
+    return ran
+  }
+
   /** Lets time pass on all clocks, with the brokers suspended: simulating their idle timers would take too long. */
   async leap(ms) {
     const hosts = [...this.mirrors.east.hosts, ...this.mirrors.west.hosts]

@@ -42,6 +42,7 @@ import { COPY_BUGS } from './copies.ts'
 import { LOOK_AHEAD_BUGS } from './look-ahead.ts'
 import { MIRROR_BUGS } from './mirror.ts'
 import { NAMED_JOB_BUGS } from './named-jobs.ts'
+import { QUEUE_WORKER_BUGS } from './queue-workers.ts'
 
 export const PLANTED_BUGS: readonly PlantedBug[] = [
   ...REPLICATION_BUGS,
@@ -78,6 +79,7 @@ export const PLANTED_BUGS: readonly PlantedBug[] = [
   ...KEY_CONDITION_BUGS,
   ...JOB_TOPIC_BUGS,
   ...NAMED_JOB_BUGS,
+  ...QUEUE_WORKER_BUGS,
   ...SCHEMA_BUGS,
   ...CLIENT_BUGS,
   ...CLIENT_CLUSTER_BUGS,

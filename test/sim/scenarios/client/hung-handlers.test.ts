@@ -17,7 +17,7 @@ async function start(settings = {}, { seed = 1, brokers = 1 } = {}) {
     jobs,
     admin: client.admin(),
     add: (value, options = {}) => world.run(jobs.add(value, options)),
-    sleep: (ms) => world.machine('operator').clock.sleep(ms),
+    pass: (ms) => world.machine('operator').clock.sleep(ms),
     logged: (event) => world.said.filter(({ fields }) => fields.event === event).length,
     work(name, handler, options = {}, isPlain = false) {
       const own = world.client(name)
@@ -61,11 +61,11 @@ describe('a hung handler', () => {
 describe('in a queue that limits keys', () => {
   async function berlinAndParis(options, { isPlain = false, stops = false, slowMs = 200_000 } = {}) {
     const all = await start({ orderByKey: true })
-    const { world, add, work, sleep } = all
+    const { world, add, work, pass } = all
     const writes = []
     let isFirst = true
     const handler = async ({ value }) => {
-      if (isFirst) await ((isFirst = false), sleep(slowMs))
+      if (isFirst) await ((isFirst = false), pass(slowMs))
       writes.push(value)
     }
     for (const city of ['Berlin', 'Paris']) await add(city, { key: 'ada' })
@@ -147,7 +147,7 @@ describe('in a queue that limits keys', () => {
   it.each([1, 2, 3, 4])(
     'no two handlers of a key overlap through timeouts and stops; seed %i',
     async (seed) => {
-      const { world, jobs, work, sleep } = await start(
+      const { world, jobs, work, pass } = await start(
         { orderByKey: true, partitions: 3 },
         { seed, brokers: 3 },
       )
@@ -157,7 +157,7 @@ describe('in a queue that limits keys', () => {
       const handler = async ({ value: { key, index }, deliveryCount }) => {
         if (running.has(key) || index < (last.get(key) ?? 0)) faults.push(`${key} ${index}`)
         running.add(key)
-        await sleep(deliveryCount < 3 && below(4) === 0 ? below(50_000) : below(200))
+        await pass(deliveryCount < 3 && below(4) === 0 ? below(50_000) : below(200))
         running.delete(key)
         last.set(key, index)
       }

@@ -41,3 +41,31 @@ it('add refuses more than 100 attempts', async () => {
   await world.run(jobs.add(1, { deliveryLimit: 100 }))
   await expect(world.run(jobs.add(1, { deliveryLimit: 101 }))).rejects.toThrow(/deliveryLimit.*100/)
 })
+
+it('a worker goes on after its leader has lost its last writes', async () => {
+  const { world, jobs, client } = await start('handle', { outcomes: false })
+  const [broker, ends, ran] = [world.broker(1), [], new Set()]
+  await world.run(jobs.add(1))
+  const handler = ({ offset, deliveryCount }) =>
+    ran.has(offset) || deliveryCount > 1 || (ran.add(offset), new Promise((resolve) => ends.push(resolve)))
+  const failures = []
+  client
+    .jobs('q')
+    .run(handler)
+    .catch((error) => failures.push(error))
+  await world.run(() => ran.size === 1)
+  await world.run(
+    client.admin().alterConfigs([{ type: 'topic', name: '__consumer_offsets', set: { durability: 'os' } }]),
+  )
+  await broker.stop()
+  await broker.restart()
+  await world.clock.advance(3000)
+  await world.run(Promise.all(Array.from({ length: 5 }, () => jobs.add(1))))
+  await world.run(() => ran.size === 6)
+  broker.powerCut({ data: 'lost' })
+  await broker.restart()
+  await world.clock.advance(5000)
+  for (const end of ends) end()
+  await world.clock.advance(60_000)
+  expect([failures, await world.run(jobs.list())]).toEqual([[], []])
+})

@@ -131,8 +131,7 @@ it.each([false, true])(
   async (restarts) => {
     const { world, add } = await start({ queue: { outcomes: true } })
     const first = await add('first', NAMED)
-    // This worker writes no outcomes.
-    expect(await world.work()).toEqual(['"first"'])
+    expect(await world.workWithoutOutcomes()).toEqual(['"first"'])
     await add('unrelated', NAMED)
     if (restarts) await world.restart()
     let state = 'pending'
@@ -145,7 +144,7 @@ it.each([false, true])(
 it('J11: does not return the result of a later job of the name that is no replacement', async () => {
   const { world, add, work } = await start({ queue: { outcomes: true } })
   const first = await add('first', NAMED)
-  expect(await world.work()).toEqual(['"first"'])
+  expect(await world.workWithoutOutcomes()).toEqual(['"first"'])
   work(() => 'of another job')
   await world.run((await add('unrelated', NAMED)).result())
   expect(await world.run(first.result().catch((error) => error))).toMatchObject({ state: 'unknown' })
@@ -166,7 +165,7 @@ it('J11: returns the result of a replacement only when that job has freed the na
   void first.result().then((returned) => (result = returned))
   await world.pass(5000)
   expect(result).toBe('pending')
-  await world.work()
+  await world.workWithoutOutcomes()
   expect(result).toBe('done')
 })
 

@@ -1,6 +1,6 @@
 /** `client.jobs`: names, priorities, outcomes and retry delays, with the habits of applications that come from BullMQ. */
 import { describe, expect, it } from 'vitest'
-import { JobError, RejectError, RetryError, text } from '../../../../../src/index.ts'
+import { JobError, RejectError, RetryError } from '../../../../../src/index.ts'
 import { DAY_MS, QueueWorld } from '../../../support/queue-world.ts'
 
 const QUIET = { onError: () => undefined }
@@ -488,7 +488,7 @@ describe('outcomes', () => {
     )
     await world.pass(120_000)
     const startMs = world.nowMs()
-    void world.client.queue({ group: 'q', topics: ['q'], value: text }).run(() => undefined)
+    await world.workWithoutOutcomes()
     expect(await world.run(Promise.all(results))).toMatchObject([{ state: 'unknown' }, { state: 'unknown' }])
     expect(world.nowMs() - startMs).toBeLessThan(10_000)
     expect(await failureOf((await add(3)).result({ signal: AbortSignal.abort() }))).toMatchObject({
