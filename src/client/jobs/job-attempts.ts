@@ -4,7 +4,7 @@ import { RETRY_AFTER_MS_MAX } from '../../protocol/messages/share-acknowledge.ts
 import type { RecordHeader } from '../../records/batch-builder.ts'
 import { parseNotBefore as parseWholeNumber } from '../../records/not-before.ts'
 import { wholeNumber } from '../client-options.ts'
-import type { JobRules, QueueRecord, ReportedSettings } from '../queue/queue-options.ts'
+import type { AcquiredRecord, JobRules, ReportedSettings } from '../queue/queue-options.ts'
 
 /** A job's own values for the queue's settings of the same names. Undefined means the queue's setting. */
 export interface JobAttempts {
@@ -16,6 +16,8 @@ export interface JobAttempts {
 export interface HandleLimits {
   /** The handle's `deliveryLimit`, if the queue may not have it. A job's own limit wins. */
   readonly deliveryLimit: number
+  /** The queue's limit at the setup, if the handle may read it. It serves where brokers do not report it. */
+  readonly storedDeliveryLimit?: number | undefined
 }
 
 /** The backoff of a new queue. It is assumed while the worker does not know the queue's settings. */
@@ -53,6 +55,7 @@ export function attemptRules(
 ): Omit<JobRules, 'onSettings'> {
   return {
     retryDelayOf: (record, settings) => retryDelayOf(record, settings, random, handle?.deliveryLimit),
+    isLastAttempt: (record, settings) => isLastAttempt(record, settings, handle),
   }
 }
 
@@ -63,7 +66,7 @@ export function attemptRules(
  * @returns The delay in ms; null if the job has no backoff of its own; 'never' if it has reached its own limit.
  */
 function retryDelayOf(
-  { headers, deliveryCount }: QueueRecord,
+  { headers, deliveryCount }: AcquiredRecord,
   queue: ReportedSettings,
   random: Pick<Random, 'below'>,
   workerLimit = Infinity,
@@ -77,6 +80,18 @@ function retryDelayOf(
   const delayMs = Math.min(doubledMs, Math.max(own.retryBackoffMs ?? 0, maxMs))
   const jitter = ((queue.retryJitterPercent ?? 0) / 100) * (random.below(JITTER_STEPS) / JITTER_STEPS)
   return Math.ceil(delayMs * (1 - jitter))
+}
+
+/** Whether a failure of this delivery ends the job. Only brokers that report the queue's limit let a job's own exceed it. */
+function isLastAttempt(
+  { headers, deliveryCount }: AcquiredRecord,
+  queue: ReportedSettings,
+  handle: HandleLimits | undefined,
+): boolean {
+  const own = headers.length === 0 ? undefined : attemptsOf(headers).deliveryLimit
+  if (deliveryCount >= (own ?? handle?.deliveryLimit ?? Infinity)) return true
+  if (queue.deliveryLimit === undefined) return deliveryCount >= (handle?.storedDeliveryLimit ?? Infinity)
+  return own === undefined && deliveryCount >= queue.deliveryLimit
 }
 
 /** Reads a job's options. A header that `add` would not have written is ignored, but the higher limits of 0.8.0 count as the maximum. */

@@ -11,6 +11,7 @@ import { outcomeKey, type JobIdentity, type StoredOutcome } from '../../records/
 import type { AdminRequests } from '../admin/admin-requests.ts'
 import { checkOptions, show } from '../check-options.ts'
 import { abortedError, ClientError, throwIfAborted, toError } from '../client-error.ts'
+import { findCall } from '../queue/handler-call.ts'
 import { JobError } from './job-error.ts'
 import { findJobs, findOutcome, isSameJob, type FoundJob, type Lookup } from './job-lookups.ts'
 import { watchPartition, type PartitionWatch } from './job-watch.ts'
@@ -107,17 +108,21 @@ export class JobResults {
       const offsets = { unrelatedOffset: Infinity, watchedOffset: NO_JOB }
       waiter = { job, attempted, ...times, ...offsets, hasNotice: false, resolve, reject }
     })
+    const parent = findCall(signal)
     const listeners = [
       onAbort(signal, () => waiter.reject(abortedError(attempted, signal!))),
-      onAbort(this.#closed, () =>
-        waiter.reject(new ClientError('CLIENT_CLOSED', `${attempted}: the handle is closed`)),
-      ),
+      onAbort(this.#closed, () => {
+        parent?.failResultWait()
+        waiter.reject(new ClientError('CLIENT_CLOSED', `${attempted}: the handle is closed`))
+      }),
     ]
     partition.waiters.add(waiter)
     this.#pollAt(partition, nowMs)
+    parent?.beginResultWait()
     try {
       return (await result) as R
     } finally {
+      parent?.endResultWait()
       for (const forget of listeners) forget()
       partition.waiters.delete(waiter)
       if (partition.waiters.size === 0) {

@@ -4,7 +4,7 @@
  */
 import { NOT_BEFORE_HEADER, notBeforeOf, TIME_MS_MIN } from '../../records/not-before.ts'
 import type { ClientPorts } from '../client-options.ts'
-import type { QueueRecord } from './queue-options.ts'
+import type { AcquiredRecord } from './queue-options.ts'
 
 /** How early a job may arrive without a warning, in ms. It allows for a worker's clock that is behind the broker's. */
 const CLOCK_MARGIN_MS = 1000
@@ -28,7 +28,7 @@ export class EarlyJobs {
   }
 
   /** @param brokerTimeMs - The time by which the broker delays jobs; 0 if it ignores delays, or does not report its time. */
-  check({ headers, topic, partition, offset }: QueueRecord, brokerTimeMs: number): void {
+  check({ headers, topic, partition, offset }: AcquiredRecord, brokerTimeMs: number): void {
     const { clock, logger } = this.#ports
     const dueMs = notBeforeOf(headers)
     if (dueMs === 0) return

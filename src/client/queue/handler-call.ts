@@ -4,8 +4,8 @@ import type { HookedContext } from './queue-options.ts'
 import type { RecordLease } from './record-lease.ts'
 
 export interface Interruption {
-  /** `timeout`: `handlerTimeoutMs` has passed. `drain`: `drainTimeoutMs` has passed. */
-  readonly cause: 'timeout' | 'drain'
+  /** `timeout`: `handlerTimeoutMs` has passed. `drain`: `drainTimeoutMs` has passed. `parent`: a stop has found it awaiting a result. */
+  readonly cause: 'timeout' | 'drain' | 'parent'
   /** The reason of the handler's signal. */
   readonly error: Error
 }
@@ -13,6 +13,15 @@ export interface Interruption {
 export interface CallOwner {
   /** Whether a lease is still held. It checks the lock's expiry on the clock. */
   readonly isHeld: (lease: RecordLease) => boolean
+  /** Called when a handler begins to await a job's result, and again if the handle of that job closes. */
+  readonly onResultWait: (call: HandlerCall, isHopeless: boolean) => void
+}
+
+const callsBySignal = new WeakMap<AbortSignal, HandlerCall>()
+
+/** The call of a handler that has got this signal from its context, if any. */
+export function findCall(signal: AbortSignal | undefined): HandlerCall | undefined {
+  return signal && callsBySignal.get(signal)
 }
 
 export class HandlerCall implements HookedContext {
@@ -26,6 +35,7 @@ export class HandlerCall implements HookedContext {
   retry: { readonly lease: RecordLease; readonly cancel: Cancel } | null = null
   readonly #owner: CallOwner
   #hasTakenSignal = false
+  #resultWaitCount = 0
   /** Whether the application's handler has returned without an interruption, and only its result remains to be stored. */
   #hasReturned = false
 
@@ -36,8 +46,28 @@ export class HandlerCall implements HookedContext {
   }
 
   get signal(): AbortSignal {
+    if (!this.#hasTakenSignal) callsBySignal.set(this.lease.signal, this)
     this.#hasTakenSignal = true
     return this.lease.signal
+  }
+
+  /** Whether the handler waits in `result()` with its own signal. */
+  get awaitsResult(): boolean {
+    return this.#resultWaitCount > 0 && !this.#hasReturned
+  }
+
+  beginResultWait(): void {
+    this.#resultWaitCount++
+    this.#owner.onResultWait(this, false)
+  }
+
+  /** Notes that an awaited result can no longer arrive. */
+  failResultWait(): void {
+    this.#owner.onResultWait(this, true)
+  }
+
+  endResultWait(): void {
+    this.#resultWaitCount--
   }
 
   /**

@@ -30,7 +30,7 @@ import { ABANDONED_MAX, ABANDONED_ROUNDS_MAX } from '../group/handover/handler-d
 import { TimeSlice } from '../time-slice.ts'
 import { errorOf, reasonOf } from '../consumer/failure-reason.ts'
 import { partitionKey, type RecordLease } from './record-lease.ts'
-import type { QueueRecord, ReportedSettings, WorkerConfig } from './queue-options.ts'
+import type { AcquiredRecord, QueueRecord, ReportedSettings, WorkerConfig } from './queue-options.ts'
 import { RejectError } from '../consumer/reject-error.ts'
 import { DeserializerPending } from '../deserializer-pending.ts'
 import { AdaptivePrefetch } from './adaptive-prefetch.ts'
@@ -54,6 +54,12 @@ const PARK_MS = 5000
  */
 const HUNG_MS = 60_000
 const HUNG = 'The handler exceeded handlerTimeoutMs and never ended.'
+
+/**
+ * How long a stop lets handlers await the results of other jobs, in ms. The workers of those jobs may have stopped too, so the
+ * results may never come.
+ */
+const PARENT_WAIT_MS = 3000
 
 /** How long after a reduction of the concurrency a fetch from before it may still return, in ms. */
 const LATE_FETCH_MS = 3000
@@ -93,6 +99,9 @@ export class HandlerPool<K, V> {
   #isStuck = false
   #isPausedByCall = false
   #isYielding = false
+  /** Set once the worker stops. */
+  #cancelParentWait: (() => void) | null = null
+  #returnsParents = false
   #hasStoppedWaiting = false
 
   /**
@@ -108,7 +117,13 @@ export class HandlerPool<K, V> {
     onStuck: (error: Error) => void,
     isHeld: (lease: RecordLease) => boolean,
   ) {
-    this.#callOwner = { isHeld }
+    this.#callOwner = {
+      isHeld,
+      onResultWait: (call, isHopeless) => {
+        if (this.#returnsParents || (isHopeless && this.#cancelParentWait !== null))
+          this.#returnIfParent(call)
+      },
+    }
     this.#onStuck = onStuck
     this.#onHandled = onHandled
     this.#cluster = cluster
@@ -190,6 +205,11 @@ export class HandlerPool<K, V> {
     this.#dispatch()
   }
 
+  /** Notes that the worker drains. */
+  noteStop(): void {
+    this.#cancelParentWait ??= this.#cluster.ports.clock.after(PARENT_WAIT_MS, () => this.#returnParents())
+  }
+
   /**
    * Stops waiting for the running handlers: aborts their signals and releases their records. Records that are added
    * later are released too.
@@ -199,6 +219,7 @@ export class HandlerPool<K, V> {
    */
   stopWaiting(error: Error, keepsKeys: boolean): RecordLease[] {
     this.#hasStoppedWaiting = true
+    this.#returnParents()
     const unstarted = [...this.#waiting]
     const calls = [...this.#abandoned]
     for (const [lease, call] of this.#running) {
@@ -222,6 +243,7 @@ export class HandlerPool<K, V> {
 
   /** Ends the timers of handlers that outlive the worker, so that they do not keep the process alive. */
   close(): void {
+    this.#cancelParentWait?.()
     for (const call of this.#abandoned) call.cancelGrace?.()
   }
 
@@ -334,7 +356,7 @@ export class HandlerPool<K, V> {
     this.#running.set(lease, null)
     const state: { record?: QueueRecord<K, V>; cause: unknown } = { cause: 'it exceeded handlerTimeoutMs' }
     const settled = whenDeserialized(first, raw, this.#config).then(
-      (result) => void (state.record = { ...raw, ...result }),
+      (result) => void (state.record = { ...first, ...result }),
       (cause: unknown) => void (state.cause = cause),
     )
     await (handlerTimeoutMs === null
@@ -424,7 +446,21 @@ export class HandlerPool<K, V> {
 
   #releaseInterrupted({ lease, interruption }: HandlerCall): void {
     const { cause, error } = interruption!
-    this.#retry(lease, cause === 'timeout' ? error.message : reasonOf(error))
+    if (cause === 'parent') lease.finish('release', error.message, 0, 'unused')
+    else this.#retry(lease, cause === 'timeout' ? error.message : reasonOf(error))
+  }
+
+  #returnParents(): void {
+    this.#returnsParents = true
+    for (const call of this.#running.values()) if (call !== null) this.#returnIfParent(call)
+  }
+
+  /** Aborts a handler that awaits a result. When it ends, its record is released without using an attempt. */
+  #returnIfParent(call: HandlerCall): void {
+    if (!call.awaitsResult || call.interruption !== null || !call.lease.isHeld) return
+    const error = new RetryError('The worker stopped while the job awaited a result', { usesAttempt: false })
+    call.interruption = { cause: 'parent', error }
+    call.lease.abort(error)
   }
 
   #startGrace(call: HandlerCall): void {
@@ -518,16 +554,16 @@ export class HandlerPool<K, V> {
    * `ClientError` if a deserializer throws anything else. After a `ClientError`, the caller releases the record,
    * because another worker may be able to read it.
    */
-  #deserialize(raw: QueueRecord): QueueRecord<K, V> | ClientError | DeserializerPending {
+  #deserialize(raw: AcquiredRecord): QueueRecord<K, V> | ClientError | DeserializerPending {
     try {
       const { key, value } = deserialize(raw, this.#config)
-      return { ...raw, key, value }
+      return { ...raw, key, value, isLastAttempt: this.#config.rules.isLastAttempt(raw, this.settings) }
     } catch (cause) {
       return cause instanceof DeserializerPending ? cause : this.#reportUnreadable(raw, cause)
     }
   }
 
-  #reportUnreadable(raw: QueueRecord, cause: unknown): ClientError {
+  #reportUnreadable(raw: AcquiredRecord, cause: unknown): ClientError {
     const { monitor, ports } = this.#cluster
     const message = `Cannot deserialize ${describe(raw)}: ${toError(cause).message}`
     const error = new ClientError('CLIENT_BAD_FORMAT', message, { cause, ...locationOf(raw) })
@@ -581,6 +617,6 @@ function jobKey({ partition, firstOffset }: RecordLease): string {
   return `${partitionKey(partition)} ${firstOffset}`
 }
 
-function describe({ topic, partition, offset }: QueueRecord<unknown, unknown>): string {
+function describe({ topic, partition, offset }: Pick<QueueRecord, 'topic' | 'partition' | 'offset'>): string {
   return `the record at offset ${offset} of ${topic}-${partition}`
 }

@@ -11,7 +11,15 @@ import { bytes, type Deserializer } from '../serde.ts'
 export interface QueueRecord<K = RecordBytes | null, V = RecordBytes | null> extends ConsumerRecord<K, V> {
   /** The number of this delivery, from 1. */
   readonly deliveryCount: number
+  /**
+   * Whether this delivery has reached the job's own delivery limit, or else the queue's, so that a failure is not retried. Kafka and
+   * brokers of 0.8.0 do not report the queue's limit; there, only a worker of `client.jobs` that may read it knows it.
+   */
+  readonly isLastAttempt: boolean
 }
+
+/** A record as its broker has delivered it. */
+export type AcquiredRecord = Omit<QueueRecord, 'isLastAttempt'>
 
 /**
  * Processes one record. If the handler returns, the record is accepted. If it throws, the record is released for a
@@ -138,7 +146,8 @@ export interface WorkerSetup {
 /** The rules of jobs, which every worker follows. They are in src/client/jobs. */
 export interface JobRules {
   /** The delay after a failed attempt, in ms: null for the queue's backoff, and 'never' if the attempt was the job's last. */
-  retryDelayOf(record: QueueRecord, settings: ReportedSettings): number | null | 'never'
+  retryDelayOf(record: AcquiredRecord, settings: ReportedSettings): number | null | 'never'
+  isLastAttempt(record: AcquiredRecord, settings: ReportedSettings): boolean
   /** Called for each response of a Millrace broker, before its records start. */
   onSettings(settings: ReportedSettings): void
 }

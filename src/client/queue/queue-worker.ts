@@ -200,6 +200,7 @@ export class QueueWorker<K, V> {
   stop(): void {
     this.#stopping.abort()
     for (const session of this.#sessions.values()) session.close()
+    this.#pool.noteStop()
   }
 
   /**

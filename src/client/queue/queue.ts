@@ -21,6 +21,7 @@ import {
   type WorkerHooks,
 } from './queue-options.ts'
 import { QueueWorker } from './queue-worker.ts'
+import { isPostponement } from './retry-error.ts'
 import { despiteOutage, setUpWorker } from './worker-setup.ts'
 
 /**
@@ -158,7 +159,12 @@ export class Queue<K = RecordBytes | null, V = RecordBytes | null> {
     // A handle has just set the queue up.
     const missingTopics = hooks === undefined ? await despiteOutage(cluster, () => setUp(signal), signal) : []
     if (missingTopics === null || signal.aborted) return
-    const traced = tracedHandler(cluster.config.clientId, group, config.handler as RecordHandler<K, V>)
+    const traced = tracedHandler(
+      cluster.config.clientId,
+      group,
+      config.handler as RecordHandler<K, V>,
+      isPostponement,
+    )
     const run = (handler: QueueHandler<K, V>, rules: JobRules): Promise<void> =>
       this.#runWorker({ ...this.#config, ...config, handler, hooks, rules, setUp, missingTopics }, signal)
     await (hooks === undefined ? this.#runPlain<K, V>(group, traced, run) : run(traced, hooks.rules))

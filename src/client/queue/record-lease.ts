@@ -10,7 +10,7 @@
  */
 import type { ACKNOWLEDGE_TYPES, ATTEMPT_USES } from '../../protocol/messages/share-acknowledge.ts'
 import type { TopicPartition } from '../cluster/topic-info.ts'
-import type { QueueOutcome, QueueRecord } from './queue-options.ts'
+import type { AcquiredRecord, QueueOutcome } from './queue-options.ts'
 
 export interface SharePartition extends TopicPartition {
   readonly topicId: string
@@ -30,7 +30,7 @@ export class RecordLease {
   /** The last offset of the lease. It exceeds `firstOffset` only for a range of offsets without readable records. */
   readonly lastOffset: number
   /** The record; null for a range of offsets without readable records. */
-  readonly record: QueueRecord | null
+  readonly record: AcquiredRecord | null
   /**
    * The acknowledgement type to send; null until it is decided. The handler's result usually decides it. A timeout or a
    * shutdown can decide it while the handler is still running.
@@ -77,7 +77,7 @@ export class RecordLease {
     partition: SharePartition,
     firstOffset: number,
     lastOffset: number,
-    record: QueueRecord | null,
+    record: AcquiredRecord | null,
   ) {
     this.partition = partition
     this.firstOffset = firstOffset

@@ -44,3 +44,9 @@ export class RetryError extends Error {
     this.usesAttempt = flag('usesAttempt', options.usesAttempt ?? true)
   }
 }
+
+/** Whether a handler's error postpones its job, or ends a wait that the worker has aborted in order to postpone it. */
+export function isPostponement(thrown: unknown): boolean {
+  const error = thrown instanceof ClientError && thrown.code === 'CLIENT_ABORTED' ? thrown.cause : thrown
+  return error instanceof RetryError && error.usesAttempt === false
+}

@@ -37,16 +37,28 @@ export function tracedBatchHandler<K, V>(
   }
 }
 
+/** @param isExpected - Recognizes the thrown values that are no failures. The channel sees the handler return instead. */
 export function tracedHandler<K, V>(
   clientId: string,
   group: string,
   handler: RecordHandler<K, V>,
+  isExpected?: (thrown: unknown) => boolean,
 ): RecordHandler<K, V> {
   const channel = runtime.diagnostics?.process
   if (channel === undefined) return handler
   const traced: RecordHandler<K, V> = (record, context) => {
     const message: ProcessTrace<K, V> = { clientId, group, record, handler }
-    return channel.tracePromise(async (): Promise<unknown> => message.handler(record, context), message)
+    const call = async (): Promise<unknown> => message.handler(record, context)
+    if (isExpected === undefined) return channel.tracePromise(call, message)
+    const expected: unknown[] = []
+    const hide = (thrown: unknown): void => {
+      if (!isExpected(thrown)) throw thrown
+      expected.push(thrown)
+    }
+    return Promise.resolve(channel.tracePromise(() => call().catch(hide), message)).then((result) => {
+      if (expected.length > 0) throw expected[0]
+      return result
+    })
   }
   return (record, context): unknown =>
     channel.hasSubscribers ? traced(record, context) : handler(record, context)
