@@ -64,7 +64,7 @@ it('a stop returns a parent that begins to wait late, and lets one finish whose 
   const [operator, { client, parents, children }] = [open('operator'), open('worker')]
   void operator.children.run(({ value }) => pass(value))
   const started = []
-  void parents.run(async ({ value: [beforeMs, childMs, afterMs] }: any, { signal }) => {
+  void parents.run(async ({ value: [beforeMs, childMs, afterMs] }, { signal }) => {
     started.push(signal)
     await pass(beforeMs)
     await (await children.add(childMs)).result({ signal })
@@ -98,7 +98,7 @@ it('a postponement is no error in a trace, unlike a retry', async () => {
   const { world, open } = await start()
   const errors = []
   const { error: channel } = tracingChannel('millrace:process')
-  const listener = ({ error }: any) => void errors.push(error.message)
+  const listener = ({ error }) => void errors.push(error.message)
   channel.subscribe(listener)
   onTestFinished(() => void channel.unsubscribe(listener))
   const { parents } = open('worker')
