@@ -10,14 +10,18 @@ import type { RecordHandler } from '../group/loops/workers.ts'
 import {
   queueConfig,
   runConfig,
+  type JobRules,
   type QueueConfig,
   type QueueHandler,
   type QueueOptions,
   type QueueRunOptions,
   type RunConfig,
+  type RunPlainWorker,
+  type WorkerConfig,
   type WorkerHooks,
 } from './queue-options.ts'
 import { QueueWorker } from './queue-worker.ts'
+import { isPostponement } from './retry-error.ts'
 import { despiteOutage, setUpWorker } from './worker-setup.ts'
 
 /**
@@ -29,6 +33,7 @@ export class Queue<K = RecordBytes | null, V = RecordBytes | null> {
   readonly #cluster: Cluster
   readonly #config: QueueConfig<K, V>
   readonly #onClosed: (queue: Queue<K, V>) => void
+  readonly #runPlain: RunPlainWorker
   readonly #closing = new AbortController()
   #running: Promise<void> | null = null
   #worker: QueueWorker<K, V> | null = null
@@ -39,7 +44,13 @@ export class Queue<K = RecordBytes | null, V = RecordBytes | null> {
   readonly #readyWaiters: { resolve: () => void; reject: (error: unknown) => void }[] = []
 
   /** @hidden */
-  constructor(cluster: Cluster, options: QueueOptions<K, V>, onClosed: (queue: Queue<K, V>) => void) {
+  constructor(
+    cluster: Cluster,
+    options: QueueOptions<K, V>,
+    onClosed: (queue: Queue<K, V>) => void,
+    runPlain: RunPlainWorker,
+  ) {
+    this.#runPlain = runPlain
     this.#cluster = cluster
     this.#config = queueConfig(options)
     this.#onClosed = onClosed
@@ -148,15 +159,23 @@ export class Queue<K = RecordBytes | null, V = RecordBytes | null> {
     // A handle has just set the queue up.
     const missingTopics = hooks === undefined ? await despiteOutage(cluster, () => setUp(signal), signal) : []
     if (missingTopics === null || signal.aborted) return
-    const handler = tracedHandler(cluster.config.clientId, group, config.handler as RecordHandler<K, V>)
-    const worker = new QueueWorker(
-      cluster,
-      { ...this.#config, ...config, handler, hooks, setUp, missingTopics },
-      () => {
-        this.#isReady = true
-        for (const { resolve } of this.#readyWaiters.splice(0)) resolve()
-      },
+    const traced = tracedHandler(
+      cluster.config.clientId,
+      group,
+      config.handler as RecordHandler<K, V>,
+      isPostponement,
     )
+    const run = (handler: QueueHandler<K, V>, rules: JobRules): Promise<void> =>
+      this.#runWorker({ ...this.#config, ...config, handler, hooks, rules, setUp, missingTopics }, signal)
+    await (hooks === undefined ? this.#runPlain<K, V>(group, traced, run) : run(traced, hooks.rules))
+  }
+
+  async #runWorker(config: WorkerConfig<K, V>, signal: AbortSignal): Promise<void> {
+    if (signal.aborted) return
+    const worker = new QueueWorker(this.#cluster, config, () => {
+      this.#isReady = true
+      for (const { resolve } of this.#readyWaiters.splice(0)) resolve()
+    })
     this.#worker = worker
     if (this.#isPaused) worker.setPaused(true)
     onAbort(signal, () => worker.stop())

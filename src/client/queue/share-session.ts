@@ -359,6 +359,7 @@ export class ShareSession {
       slots.noteSuspects(this)
       slots.urgencies.noteFailure(this)
     }
+    if (connection !== null) this.#leases.noteSent(due)
     if (connection === null) {
       if (mayFetch || due.size > 0) return this.#open()
     } else if (plan !== null && plan !== 'queued') return this.#fetchAssigned(connection, due, plan)
@@ -621,7 +622,7 @@ export class ShareSession {
   }
 
   /**
-   * Applies each partition's acknowledgement result to its leases.
+   * Applies each partition's acknowledgement result to its leases. Only a denial ends the worker: other errors cost at most locks.
    *
    * @returns An error that requires a backoff, or null.
    */
@@ -651,7 +652,7 @@ export class ShareSession {
       this.#leases.fail(acknowledgements, error)
       if (error.retriable)
         this.#acknowledgeNotBeforeMs = cluster.ports.clock.monotonicMs() + cluster.config.backoff.initialMs
-      if (error.retriable || isFatal(error)) failure = error
+      if (error.retriable || error.code.endsWith('_AUTHORIZATION_FAILED')) failure = error
     }
     if (due.size > 0) this.#host.onAcknowledged()
     return failure
@@ -735,8 +736,11 @@ function settingsOf(response: ResponseOf<'ShareFetch'>): ReportedSettings | null
   return {
     priorities: priorities === '' ? [] : priorities.split(','),
     outcomes: (features & FEATURE_BITS.storesOutcomes) !== 0,
-    limitsKeys: (features & FEATURE_BITS.limitsKeys) !== 0,
-    ...(response.deliveryLimit > 0 && { deliveryLimit: response.deliveryLimit }),
+    // Brokers of 0.8.0 report neither.
+    ...(response.deliveryLimit > 0 && {
+      deliveryLimit: response.deliveryLimit,
+      limitsKeys: (features & FEATURE_BITS.limitsKeys) !== 0,
+    }),
     retryBackoffMs,
     retryBackoffMaxMs,
     retryJitterPercent,
