@@ -18,6 +18,7 @@ import {
   printRows,
   type Column,
 } from '../terminal/output.ts'
+import { withHeldKeys } from '../../src/health/queue-held-keys.ts'
 import { findStuckTransactions, STATE_TOPIC } from '../../src/health/stuck-transactions.ts'
 import { printable, type Style } from '../terminal/terminal.ts'
 import { describeDisks } from '../../src/health/disk-findings.ts'
@@ -125,6 +126,7 @@ async function facts(context: Context, client: Client): Promise<HealthFacts> {
     quorum !== null && topics.some(({ name }) => name === '__consumer_offsets')
       ? await admin
           .describeQueues(null, { ...options, onIncomplete: noteGap(context) })
+          .then((all) => withHeldKeys(admin, all, options))
           .catch(async (error: unknown) => {
             // Report only a refused request here. Unavailable brokers are covered by other findings.
             if (codeOf(error).endsWith('AUTHORIZATION_FAILED') || codeOf(error) === 'CLIENT_CLUSTER_TOO_OLD')

@@ -23,7 +23,7 @@ export async function withHeldKeys(
   return Promise.all(
     queues.map(async (queue) => {
       const { groupId, settings, inFlight } = queue
-      const limitsKeys = settings.orderByKey === true
+      const limitsKeys = settings.orderByKey === true || (settings.keyConcurrency ?? 0) > 0
       if (!limitsKeys || (inFlight ?? 0) === 0) return queue
       // Ignore a failure: other findings report unavailable leaders, and the user may not read the jobs.
       const running = await admin

@@ -27,7 +27,7 @@ export interface JobDetails {
   readonly name: string | null
   readonly id: string | null
   readonly priority: string | null
-  /** The lower of the job's own limit and the queue's. Null if neither is known. */
+  /** The job's own limit, or else the queue's. Null if neither is known. */
   readonly deliveryLimit: number | null
   /** The worker that runs the job. Null unless the job is running and its worker is still a member of the queue. */
   readonly worker: GroupMember | null

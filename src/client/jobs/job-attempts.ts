@@ -1,6 +1,6 @@
 /** A job's own delivery limit and backoff: the headers that `add` writes, and that a worker reads. */
 import type { Random } from '../../env/index.ts'
-import { RETRY_AFTER_MS_MAX } from '../../protocol/messages/share-acknowledge.ts'
+import { DELIVERY_LIMIT_MAX, RETRY_AFTER_MS_MAX } from '../../protocol/messages/share-acknowledge.ts'
 import type { RecordHeader } from '../../records/batch-builder.ts'
 import { parseNotBefore as parseWholeNumber } from '../../records/not-before.ts'
 import { wholeNumber } from '../client-options.ts'
@@ -25,9 +25,6 @@ const ASSUMED = { retryBackoffMs: 1000, retryBackoffMaxMs: 300_000 }
 /** After this many doublings, any backoff but 0 has reached its limit. */
 const DOUBLINGS_MAX = 40
 const JITTER_STEPS = 1 << 20
-
-/** The most attempts that a job can have. */
-const DELIVERY_LIMIT_MAX = 100
 
 const OPTIONS = [
   { name: 'deliveryLimit', header: 'millrace-job-delivery-limit', min: 1, max: DELIVERY_LIMIT_MAX },
@@ -55,6 +52,7 @@ export function attemptRules(
 ): Omit<JobRules, 'onSettings'> {
   return {
     retryDelayOf: (record, settings) => retryDelayOf(record, settings, random, handle?.deliveryLimit),
+    hasOwnLimit: ({ headers }) => attemptsOf(headers).deliveryLimit !== undefined,
     isLastAttempt: (record, settings) => isLastAttempt(record, settings, handle),
   }
 }

@@ -47,7 +47,7 @@ export interface AddJobOptions {
   readonly id?: string | undefined
   /** The job is delivered no earlier than this: a `Date`, or ms since the Unix epoch. It needs a Millrace broker. */
   readonly notBefore?: number | Date | undefined
-  /** The attempts of this job, within the queue's `deliveryLimit`. Crashes follow the queue's settings. */
+  /** The attempts of this job, up to 100, in place of the queue's `deliveryLimit`. Crashes follow the queue's settings. */
   readonly deliveryLimit?: number | undefined
   /** The delay before this job's first retry, in ms. It doubles with each attempt. Default: the queue's. */
   readonly retryBackoffMs?: number | undefined
@@ -180,7 +180,7 @@ export interface RunningJob<V = unknown> extends QueueRecord<string | null, V> {
 
 /** The second argument of a `JobHandler`. */
 export interface JobContext {
-  /** Aborts when the worker no longer holds the job's lock. */
+  /** Aborts at a timeout, and when the worker loses the job's lock. */
   readonly signal: AbortSignal
   /**
    * Stores a JSON value as the job's progress, in a queue with `outcomes`. Of rapid calls, only the last may be stored. The promise

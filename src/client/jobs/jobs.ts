@@ -658,6 +658,7 @@ export class Jobs<V = unknown, R = unknown> {
     return {
       ...layout,
       priorities: [...new Set([...layout.priorities, ...formerPriorities])],
+      storedDeliveryLimit: setup.stored?.deliveryLimit,
       deliveryLimit: (isMillrace && !isDeclared ? this.#settings.deliveryLimit : null) ?? Infinity,
     }
   }

@@ -397,9 +397,10 @@ export class HandlerPool<K, V> {
 
   /** Releases a record whose attempt has failed, or rejects it if that was the last attempt that the job allows itself. */
   #retry(lease: RecordLease, reason: string, afterMs?: number): void {
-    const delayMs = this.#config.rules.retryDelayOf(lease.record!, this.settings)
+    const { rules } = this.#config
+    const delayMs = rules.retryDelayOf(lease.record!, this.settings)
     if (delayMs === 'never') lease.finish('reject', reason, null, 'last')
-    else lease.finish('release', reason, afterMs ?? delayMs)
+    else lease.finish('release', reason, afterMs ?? delayMs, rules.hasOwnLimit(lease.record!) ? 'notLast' : 'counted')
   }
 
   /** A broker that cannot postpone a record treats it as failed, and may end it for good. So the worker reports that failure. */

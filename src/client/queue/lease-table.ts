@@ -126,7 +126,7 @@ export class LeaseTable {
   /** Notes that a request carries the result of `due`. */
   noteSent(due: ReadonlyMap<string, Acknowledgements>): void {
     for (const [key, { entries }] of due) {
-      if (entries[0]!.lease.mustSendAlone) this.#sentAlone.add(key)
+      if (entries[0]?.lease.mustSendAlone === true) this.#sentAlone.add(key)
       else this.#sentAlone.delete(key)
       for (const { lease, type } of entries) if (type !== 'renew') lease.sendCount++
     }

@@ -147,6 +147,8 @@ export interface WorkerSetup {
 export interface JobRules {
   /** The delay after a failed attempt, in ms: null for the queue's backoff, and 'never' if the attempt was the job's last. */
   retryDelayOf(record: AcquiredRecord, settings: ReportedSettings): number | null | 'never'
+  /** Whether the job has a delivery limit of its own, which replaces the queue's. */
+  hasOwnLimit(record: AcquiredRecord): boolean
   isLastAttempt(record: AcquiredRecord, settings: ReportedSettings): boolean
   /** Called for each response of a Millrace broker, before its records start. */
   onSettings(settings: ReportedSettings): void

@@ -6,6 +6,7 @@ import { assessHealth, type Health } from '../../health/assess-health.ts'
 import { KEY_STORE_TOPIC, readMirrorStatuses } from '../../health/mirror-status.ts'
 import { queueTopics } from '../../queue-model/queue-topics.ts'
 import { SPACE_CONFIGS, type TopicConfigs } from '../../health/space-advice.ts'
+import { withHeldKeys } from '../../health/queue-held-keys.ts'
 import { findStuckTransactions, STATE_TOPIC } from '../../health/stuck-transactions.ts'
 import { isDenied } from '../errors.ts'
 import { describeEach } from '../session/describe-each.ts'
@@ -67,7 +68,8 @@ export function useFindings(cluster: ClusterDescription, topics: readonly TopicD
     queryKey: ['health-queues'],
     refetchInterval: QUEUE_POLL_MS,
     // Another finding reports a coordinator's partition that has no leader.
-    queryFn: () => admin.describeQueues(null, { ...READ, onIncomplete: () => undefined }),
+    queryFn: async () =>
+      withHeldKeys(admin, await admin.describeQueues(null, { ...READ, onIncomplete: () => undefined }), READ),
   })
   const configured = new Set(
     queues.data?.flatMap(({ groupId, settings, partitions }) =>

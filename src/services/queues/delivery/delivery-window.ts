@@ -16,6 +16,7 @@
  *   before its last delivery.
  * - A record that ends neither accepted nor dead-lettered is counted, in the same change.
  */
+import { KEY_HELD } from '../../../queue-model/held-key.ts'
 import { PACKED_RUN_MAX, RETRIES_MAX, type PackedRetries } from '../../../queue-model/packed-retries.ts'
 import type { OffsetRuns } from '../../../queue-model/offset-runs.ts'
 import type { Clock, Random } from '../../../env/index.ts'
@@ -925,11 +926,13 @@ export class DeliveryWindow {
     // because of unstarted deliveries.
     const isUncounted = isUnstarted && (reason === '' || this.#ports.config().deadLetterTopic === '')
     const isPostponed = attemptUse === ATTEMPT_USES.unused
+    const isKeyHeld = reason === KEY_HELD
     const isReturned = type === ACKNOWLEDGE_TYPES.release && (isUnstarted || isPostponed)
     if (type === ACKNOWLEDGE_TYPES.accept) this.#ports.onLockEnded?.(range, 'completed')
     else if (type !== ACKNOWLEDGE_TYPES.renew)
       this.#ports.onLockEnded?.(range, isReturned || type === ACKNOWLEDGE_TYPES.gap ? 'unused' : 'failed')
-    if (type === ACKNOWLEDGE_TYPES.renew) this.#place({ ...range, dueMs: this.#lockExpiryMs() })
+    if (type === ACKNOWLEDGE_TYPES.renew)
+      this.#place({ ...range, dueMs: this.#lockExpiryMs(), reason: isKeyHeld ? KEY_HELD : range.reason })
     else if (type === ACKNOWLEDGE_TYPES.release && isUncounted) this.#takeBack(range)
     else if (type === ACKNOWLEDGE_TYPES.release && isPostponed) this.#postpone(range, retryAfterMs)
     else if (type === ACKNOWLEDGE_TYPES.release)

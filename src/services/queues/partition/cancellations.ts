@@ -81,11 +81,6 @@ export class Cancellations {
     }
   }
 
-  /** Whether an earlier attempt of this request has cancelled its job. */
-  hasServed(requestId: number): boolean {
-    return this.#requestTimes.has(requestId)
-  }
-
   /** For each of a request's jobs, whether this or an earlier attempt of the request has cancelled it. */
   findServed(requestId: number, count: number): boolean[] {
     let isInRun = false
@@ -112,7 +107,7 @@ export class Cancellations {
    * @param requestId - 0 if the request has no ID.
    * @param index - The job's position among the request's `count` jobs.
    */
-  add(offset: number, requester: Requester, requestId: number, index = 0, count = 1): void {
+  add(offset: number, requester: Requester, requestId: number, index: number, count: number): void {
     const { groupId, partition, config } = this.#owner
     if (requestId !== 0) {
       const [startId, nowMs] = [requestId + 2 * index, this.#ports.clock.monotonicMs()]

@@ -521,7 +521,7 @@ export class SharePartition {
    *
    * @param dueMs - Wall clock; null cancels.
    * @param requester - The outcomes of cancelled jobs are written with this requester's permissions.
-   * @param requestId - Identifies a request to cancel one job across its retries.
+   * @param requestId - Identifies a request to cancel jobs across its retries.
    * @returns One outcome for each offset.
    * @throws {LogError | FileError | RecordError}
    */
@@ -545,16 +545,16 @@ export class SharePartition {
       applyNames: () => this.#applyNames(),
       onCancelled: (offset) => {
         hasCancelled = true
-        this.#cancellations.add(offset, requester, requestId)
+        this.#cancellations.add(offset, requester, requestId, outcomes.length, offsets.length)
       },
     })
     const outcomes: ShareFailure[] = []
     this.forgetDeleted()
     try {
-      for (const offset of offsets) {
-        const outcome = await (dueMs === null ? changes.cancel(offset) : changes.move(offset, dueMs))
-        outcomes.push(this.#cancellations.hasServed(requestId) ? { error: 'NONE', message: null } : outcome)
-      }
+      for (const offset of offsets)
+        outcomes.push(await (dueMs === null ? changes.cancel(offset) : changes.move(offset, dueMs)))
+      for (const [index, isServed] of this.#cancellations.findServed(requestId, offsets.length).entries())
+        if (isServed) outcomes[index] = { error: 'NONE', message: null }
     } finally {
       this.#changed()
     }

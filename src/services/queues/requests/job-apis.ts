@@ -225,7 +225,7 @@ async function handleChangeJobs(
   const refusal = findRefusal(services, request, isMove ? 'move the job' : 'cancel the jobs')
   if (refusal !== null) return responseOf(refusal)
   return withPartition(services, request, async (source) => {
-    const outcomes = await source.changeJobs(offsets, isMove ? dueMs : null, context)
+    const outcomes = await source.changeJobs(offsets, isMove ? dueMs : null, context, isMove ? 0 : requestId)
     const results = outcomes.map(({ error, message }) => ({
       errorCode: errorCode(error),
       errorMessage: message,

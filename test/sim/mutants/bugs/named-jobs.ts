@@ -142,8 +142,8 @@ export const NAMED_JOB_BUGS: readonly PlantedBug[] = [
   {
     id: 'cancel-forgets-request',
     file: 'src/services/queues/partition/cancellations.ts',
-    find: 'return this.#requestTimes.has(requestId)',
-    replace: 'return false',
+    find: 'isInRun || (requestId !== 0 && this.#requestTimes.has(requestId + 2 * index))',
+    replace: 'false',
     what: 'the retry of a cancellation reports that the job is missing',
     breaks: ['J14'],
     scenarios: [],

@@ -158,8 +158,8 @@ export const SHARE_GROUP_BUGS: readonly PlantedBug[] = [
   {
     id: 'share-renewal-ignored',
     file: WINDOW,
-    find: 'this.#place({ ...range, dueMs: this.#lockExpiryMs() })',
-    replace: 'this.#place(range)',
+    find: 'dueMs: this.#lockExpiryMs(), reason:',
+    replace: 'reason:',
     what: 'a renewal is confirmed and does not extend the lock',
     breaks: ['Q2'],
     scenarios: [],

@@ -150,6 +150,15 @@ describe('a queue with 100 attempts', () => {
     expect(count).toBe(100)
   })
 
+  it("gives a job its own, above the queue's", async () => {
+    const { world, client, work, deadLetters } = await start({ deliveryLimit: 2 })
+    await world.run(client.jobs('q').add('job', { deliveryLimit: 12 }))
+    let count = 0
+    work('a', () => Promise.reject(new Error(`attempt ${++count}`)))
+    expect(await deadLetters()).toHaveLength(1)
+    expect(count).toBe(12)
+  })
+
   it('isolates a job after its fifth crash', async () => {
     const { world, send, work, describeQueue } = await start({ deliveryLimit: 100 })
     await send(4)
