@@ -132,16 +132,18 @@ async function facts(context: Context, client: Client): Promise<HealthFacts> {
             return undefined
           })
       : []
-  // Skip the mirrors if the key store is unavailable, which other findings report.
-  const statuses =
+  // Skip the mirrors and schedules if the key store is unavailable, which other findings report.
+  const hasKeys =
     quorum !== null &&
     topics.some(({ name, partitions }) => name === KEY_STORE_TOPIC && partitions[0]?.leader !== null)
-      ? await readMirrorStatuses(client, options).catch(async (error: unknown) => {
-          if (codeOf(error) === 'CLIENT_CLUSTER_TOO_OLD')
-            await context.err.note(`Cannot check the mirrors: ${describeError(error).message}`)
-          return null
-        })
-      : null
+  const statuses = hasKeys
+    ? await readMirrorStatuses(client, options).catch(async (error: unknown) => {
+        if (codeOf(error) === 'CLIENT_CLUSTER_TOO_OLD')
+          await context.err.note(`Cannot check the mirrors: ${describeError(error).message}`)
+        return null
+      })
+    : null
+  const schedules = hasKeys ? await client.listSchedules(options).catch(() => undefined) : []
   return {
     cluster,
     topics,
@@ -155,6 +157,7 @@ async function facts(context: Context, client: Client): Promise<HealthFacts> {
     topicConfigs,
     stuckTransactions,
     queues,
+    schedules,
     nowMs: Date.now(),
     mirrors: { statuses: statuses ?? [], nowMs: Date.now() },
   }

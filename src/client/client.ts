@@ -27,7 +27,7 @@ import { Queue } from './queue/queue.ts'
 import type { QueueOptions } from './queue/queue-options.ts'
 import { SchemaRegistry } from './schemas/schema-registry.ts'
 import type { SchemaRegistryOptions } from './schemas/schema-types.ts'
-import { text, type Payload, type Serde } from './serde.ts'
+import type { Payload } from './serde.ts'
 import type { ClientEvents, ClientStats } from './monitor-types.ts'
 import { Election } from './keys/election.ts'
 import { KeySession } from './keys/key-session.ts'
@@ -150,28 +150,30 @@ export class Client {
   async schedule(name: string, options: ScheduleOptions, record: ScheduledRecord): Promise<Schedule> {
     const ownOptions = copyOptions(options, SCHEDULE_OPTIONS)
     const job = copyJob(record)
-    const { Scheduler } = await loadModule(() => import('./schedule/scheduler.ts'))
+    const { ScheduleInstance } = await loadModule(() => import('./schedule/schedule-instance.ts'))
     const parts = {
       cluster: this.#cluster,
-      keys: this.keys<string>({ value: text as Serde<string> }),
+      keys: this.keys(),
       admin: this.admin(),
       onClosed: this.#onClosed,
     }
-    return this.#opened(new Scheduler(parts, name, ownOptions, job)).start()
+    return this.#opened(new ScheduleInstance(parts, name, ownOptions, job)).start()
   }
 
-  /** Lists the schedules that have been started and not removed, whether or not an instance runs. @throws {ClientError} */
+  /** Lists the schedules that have been started or stored and not removed, whether or not an instance runs. @throws {ClientError} */
   async listSchedules(options: ListSchedulesOptions = {}): Promise<ScheduleDescription[]> {
     return (await loadModule(() => import('./schedule/schedule-admin.ts'))).listSchedules(
       this.keys(),
       options,
+      this.#cluster.ports.clock.wallTimeMs(),
     )
   }
 
   /**
    * Removes a schedule. Its running instances send no further tick; one that is being sent can still arrive. A later
-   * call of `schedule` recreates it.
+   * call of `schedule` recreates it, but does not revive them.
    *
+   * @param topic - The `topic` of its description. The name of a queue also finds a schedule at its other priorities.
    * @returns False if there is no such schedule.
    * @throws {ClientError} `CLIENT_BAD_ARGUMENT`, `TOPIC_AUTHORIZATION_FAILED` and others.
    */

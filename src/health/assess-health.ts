@@ -15,6 +15,7 @@ import type {
   QuorumDescription,
   QuorumReplica,
   Reassignment,
+  ScheduleDescription,
   TopicDescription,
   TopicPartition,
 } from '../client.ts'
@@ -35,6 +36,7 @@ import { describeWait, findLostLogs } from './loss-findings.ts'
 import { findMirrorProblems, type MirrorFacts } from './mirror-findings.ts'
 import { refusingNode } from './refusing-nodes.ts'
 import { findRetentionNotes } from './retention-notes.ts'
+import { findOverdueSchedules } from './schedule-notes.ts'
 import { findSingleFailures } from './single-failures.ts'
 import { adviseOnSpace, type TopicConfigs } from './space-advice.ts'
 import { findUnreachableBrokers } from './unreachable-brokers.ts'
@@ -83,6 +85,8 @@ export interface HealthFacts {
   readonly queues?: readonly QueueDescription[] | undefined
   /** The current wall-clock time, used to compute the age of a queue's lost jobs. */
   readonly nowMs?: number
+  /** The schedules. Absent if they could not be read. */
+  readonly schedules?: readonly ScheduleDescription[] | undefined
   /** The mirrors' statuses. Absent if they could not be read. */
   readonly mirrors?: MirrorFacts | undefined
 }
@@ -181,6 +185,7 @@ export function assessHealth(facts: HealthFacts): Health {
     notes: [
       ...findQueueNotes(facts.queues ?? [], facts.nowMs),
       ...findUnattendedJobs(facts.queues ?? []),
+      ...findOverdueSchedules(facts.schedules ?? []),
       ...findCompactedDeadLetters(facts.queues ?? [], facts.topicConfigs),
       ...findUntieredTopics(facts.queues ?? [], facts.topicConfigs),
       ...lowMinIsr(partitions.filter(({ topic }) => facts.minInsyncReplicas.has(topic))),

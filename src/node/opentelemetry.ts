@@ -70,7 +70,7 @@ function subscribe(
   })
 }
 
-function startSend(tracer: Tracer, { clientId, records, headers }: SendTrace): Span {
+function startSend(tracer: Tracer, { clientId, records, headers, startsTrace }: SendTrace): Span {
   const first = records[0]!
   const topic = records.every((record) => record.topic === first.topic) ? first.topic : undefined
   const attributes = {
@@ -78,8 +78,9 @@ function startSend(tracer: Tracer, { clientId, records, headers }: SendTrace): S
     ...(records.length === 1 ? recordAttributes(first) : { 'messaging.batch.message_count': records.length }),
   }
   const name = topic === undefined ? 'send' : `send ${topic}`
-  const span = tracer.startSpan(name, { kind: SpanKind.PRODUCER, attributes })
-  propagation.inject(trace.setSpan(context.active(), span), headers)
+  const parent = startsTrace === true ? ROOT_CONTEXT : context.active()
+  const span = tracer.startSpan(name, { kind: SpanKind.PRODUCER, attributes }, parent)
+  propagation.inject(trace.setSpan(parent, span), headers)
   return span
 }
 

@@ -84,7 +84,10 @@ const CALLS = {
     () => client.jobs('q'),
     {
       ...none('counts list pause resume redrive discard configure destroy'),
+      ...none('drain promoteAll untilIdle isPaused deadLetters listSchedules'),
       ...{ add: [1], get: ['n'], result: ['n'], cancel: ['n'], run: [work] },
+      ...{ promote: ['n'], removeSchedule: ['s'] },
+      setSchedule: (options) => ['s', { cron: '@daily' }, 1, options],
       schedule: (options) => ['s', { cron: '@daily' }, 1, options],
     },
   ],

@@ -4,13 +4,16 @@
  * Invariant: a topic is deleted only if a complete list of groups shows no other user. The cluster checks that it is the queue's own.
  */
 import { pushAll } from '../../base/arrays.ts'
+import { mapConcurrently } from '../../base/map-concurrently.ts'
 import { millraceCommand } from '../../base/shell-command.ts'
 import { ZERO_UUID } from '../../bytes/uuid.ts'
 import type { ResponseOf } from '../../protocol/apis.ts'
 import { queueTopics } from '../../queue-model/queue-topics.ts'
+import { scheduleScopeOf } from '../../queue-model/schedule-keys.ts'
 import { show } from '../check-options.ts'
 import { ClientError } from '../client-error.ts'
 import type { DestroyedQueue } from './jobs-types.ts'
+import { unlessDenied } from './queue-setup.ts'
 import { settingsOf } from '../queue-settings.ts'
 import type { ListSchedulesOptions, ScheduleDescription } from '../schedule/schedule-types.ts'
 
@@ -32,6 +35,8 @@ export interface ScheduleAdmin {
   listSchedules(options: ListSchedulesOptions): Promise<ScheduleDescription[]>
   removeSchedule(topic: string, name: string, options: AdminOptions): Promise<boolean>
 }
+
+const REMOVALS_AT_ONCE = 256
 
 type QueueTopics = ResponseOf<'AlterQueue'>['topics']
 
@@ -64,7 +69,13 @@ export async function destroyQueue(call: Call, assumedTopic = call.groupId): Pro
     // The schedules of a topic that others use may be theirs.
     if (isHeld && otherQueue === null && !users.has(topic))
       pushAll(schedules, await client.listSchedules({ ...options, topic }))
-  for (const { topic, name } of schedules) await client.removeSchedule(topic, name, options)
+  // Its stored schedules are its own, whoever else uses its topic.
+  const scope = scheduleScopeOf(groupId)
+  if (isMillrace && !schedules.some(({ topic }) => topic === scope)) {
+    const listed = (await unlessDenied(client.listSchedules({ ...options, topic: scope }))) ?? []
+    pushAll(schedules, listed.filter(({ overlap }) => overlap !== undefined))
+  }
+  await mapConcurrently(schedules, REMOVALS_AT_ONCE, ({ topic, name }) => client.removeSchedule(topic, name, options))
   const done = await (isMillrace ? destroy([...users.keys()], false) : destroyOnKafka(call, assumedTopic))
   if (hasProgress) await deleteProgress(call, isMillrace)
 

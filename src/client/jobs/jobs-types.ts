@@ -1,5 +1,6 @@
 /** The arguments and results of `client.jobs()`. */
-import type { JobState, NewQueue } from '../admin/admin-queue-types.ts'
+import type { DeadLetter, JobState, NewQueue } from '../admin/admin-queue-types.ts'
+import type { AdminOptions } from '../admin/admin-types.ts'
 import type { Delivery, HeadersInput } from '../producer/producer-options.ts'
 import type { QueueOutcome, QueueRecord, QueueRunOptions } from '../queue/queue-options.ts'
 import type { Deserializer, Serializer } from '../serde.ts'
@@ -58,7 +59,7 @@ export interface AddJobOptions {
   readonly signal?: AbortSignal | undefined
 }
 
-/** The options of the job that `Jobs.schedule` adds at each tick. Its `key` defaults to the schedule's name. */
+/** The options of the job that a schedule adds at each tick. Its `key` defaults to the schedule's name, and with `setSchedule` needs `overlap: 'allow'`. */
 export type ScheduledJobOptions = Omit<AddJobOptions, 'name' | 'ifExists' | 'id' | 'notBefore' | 'signal'>
 
 /** A job that is stored. With `duplicate`, it is the earlier job that has the name or the ID. */
@@ -124,6 +125,22 @@ export interface ListedJob<V = unknown>
   readonly key: string | null
   /** The `id` with which it was added. */
   readonly id?: string
+}
+
+/** A job that has failed for good, from `Jobs.deadLetters`. Its `partition` and `offset` are those in the dead-letter topic. */
+export interface FailedJob<V = unknown>
+  extends JobValue<V>, Omit<DeadLetter, 'key' | 'value' | 'name'>, Pick<ListedJob, 'name' | 'key' | 'priority'> {}
+
+/** Options of `Jobs.drain`. */
+export interface DrainOptions extends AdminOptions {
+  /** Whether delayed jobs and those that wait for a retry are cancelled too. Default false. */
+  readonly delayed?: boolean | undefined
+}
+
+/** Options of `Jobs.untilIdle`. Its `timeoutMs` limits the whole wait. */
+export interface IdleOptions extends AdminOptions {
+  /** Whether it also waits for delayed jobs and retries. Default true. */
+  readonly delayed?: boolean | undefined
 }
 
 /** The jobs of all priorities by state, from `Jobs.counts`. */

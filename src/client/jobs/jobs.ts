@@ -1,6 +1,8 @@
 /** The handle of one queue: it adds, finds and runs jobs through a producer, admin requests and workers. Its parts are loaded on first use. */
 import { loadModule } from '../../base/module-loads.ts'
 import { DEFAULT_PRIORITY } from '../../queue-model/queue-topics.ts'
+import { scheduleScopeOf } from '../../queue-model/schedule-keys.ts'
+import { onAbort } from '../../base/on-abort.ts'
 import { within } from '../../base/wait.ts'
 import { isConditionHeader } from '../../records/append-conditions.ts'
 import {
@@ -18,6 +20,7 @@ import type {
 } from '../admin/admin-queue-types.ts'
 import type { Admin } from '../admin/admin.ts'
 import type { AdminOptions } from '../admin/admin-types.ts'
+import type { QueueCall } from '../admin/alter-queue.ts'
 import { AdminRequests } from '../admin/admin-requests.ts'
 import { abortable, pause } from '../abortable-waits.ts'
 import { checkList, checkOptions, flag, functionOf, isDate, oneOf, show } from '../check-options.ts'
@@ -25,6 +28,7 @@ import { ClientError } from '../client-error.ts'
 import type { Cluster } from '../cluster/cluster.ts'
 import { isConsumedCondition } from '../consumed-conditions.ts'
 import { copyOptions } from '../copy-argument.ts'
+import type { Keys } from '../keys/keys.ts'
 import { headerPairs } from '../producer/header-pairs.ts'
 import { NAMING, nameBytesOf, type NamedWriteOptions } from '../producer/job-options.ts'
 import { isMisplaced, KeyConflictError } from '../producer/condition-errors.ts'
@@ -37,7 +41,8 @@ import type { Queue } from '../queue/queue.ts'
 import { checkConcurrency, type ConcurrencyControl, type QueueOptions } from '../queue/queue-options.ts'
 import { groupConfigsOf, SETTING_NAMES } from '../queue-settings.ts'
 import { SCHEDULE_OPTIONS } from '../schedule/copy-job.ts'
-import type { Schedule, ScheduledRecord, ScheduleOptions } from '../schedule/schedule-types.ts'
+import type { Schedule, ScheduledRecord, ScheduleOptions, StoredSchedule, StoredScheduleOptions } from '../schedule/schedule-types.ts'
+import type { ScheduledJob } from '../schedule/set-schedule.ts'
 import { json, type Payload } from '../serde.ts'
 import type { ScheduleAdmin } from './destroy-queue.ts'
 import { attemptHeaders, isAttemptHeader } from './job-attempts.ts'
@@ -46,7 +51,10 @@ import type {
   AddedJob,
   AddJobOptions,
   DestroyedQueue,
+  DrainOptions,
+  FailedJob,
   GetJobOptions,
+  IdleOptions,
   JobHandler,
   JobsCounts,
   JobsRunOptions,
@@ -85,6 +93,14 @@ const SCHEDULED_JOB_OPTIONS = {
   retryBackoffMaxMs: true,
 } as const satisfies Record<keyof ScheduledJobOptions, true>
 
+const STORED_SCHEDULE_OPTIONS = {
+  cron: true,
+  everyMs: true,
+  timeZone: true,
+  overlap: true,
+  missed: true,
+} as const satisfies Record<keyof StoredScheduleOptions, true>
+
 const ADD_OPTIONS = {
   name: true,
   ifExists: true,
@@ -95,6 +111,7 @@ const ADD_OPTIONS = {
 } as const satisfies Record<keyof AddJobOptions, true>
 
 const CALL_OPTIONS = { signal: true, timeoutMs: true } as const satisfies Record<keyof AdminOptions, true>
+const DELAYED_OPTIONS = { ...CALL_OPTIONS, delayed: true } as const
 const DEAD_LETTER_OPTIONS = { ...CALL_OPTIONS, limit: true, only: true, upTo: true } as const
 const NAMED_JOB_OPTIONS = { priority: true, ...CALL_OPTIONS } as const satisfies Record<
   keyof NamedJobOptions,
@@ -111,6 +128,7 @@ export interface JobsHost {
   readonly queue: <K, V>(options: QueueOptions<K, V>) => Queue<K, V>
   readonly client: ScheduleAdmin & {
     admin(): Admin
+    keys(): Keys
     schedule(name: string, options: ScheduleOptions, record: ScheduledRecord): Promise<Schedule>
   }
   readonly onClosed: (handle: { close(): Promise<void> }) => void
@@ -269,6 +287,60 @@ export class Jobs<V = unknown, R = unknown> {
     )
   }
 
+  /**
+   * Cancels the waiting jobs of all priorities. Jobs that a worker holds continue.
+   *
+   * @returns Their number.
+   */
+  drain(options: DrainOptions = {}): Promise<number> {
+    return this.#withQueue('drain', options, DELAYED_OPTIONS, async ({ delayed = false, ...own }) => {
+      const states = flag('delayed', delayed) ? (['waiting', 'delayed'] as const) : (['waiting'] as const)
+      return (await this.#host.client.admin().cancelJobs(this.name, { states }, own)).cancelledCount
+    })
+  }
+
+  /**
+   * Ends the delay or the retry backoff of the job that has this name.
+   *
+   * @returns False if no delayed job has the name.
+   */
+  promote(name: string, options: NamedJobOptions = {}): Promise<boolean> {
+    return this.#withName('promote', name, options, NAMED_JOB_OPTIONS, (call, { names }) => names.promote(call))
+  }
+
+  /**
+   * Ends the delays and retry backoffs of all jobs.
+   *
+   * @returns Their number.
+   * @throws {ClientError} `POLICY_VIOLATION` if a partition holds too many promoted jobs, and no worker takes any within the timeout.
+   */
+  promoteAll(options: AdminOptions = {}): Promise<number> {
+    return this.#withQueue('promote the jobs of', options, CALL_OPTIONS, async (own, call) =>
+      (await loadControls()).promoteAll({ ...call, options: own }),
+    )
+  }
+
+  /**
+   * Waits until the queue has no unfinished job, as a test does before it checks what the workers did.
+   *
+   * @throws {ClientError} `CLIENT_TIMED_OUT`.
+   */
+  untilIdle(options: IdleOptions = {}): Promise<void> {
+    const adds = [...this.#adds]
+    return this.#withQueue('await the jobs of', options, DELAYED_OPTIONS, async ({ delayed = true, ...own }, call) => {
+      await this.#waitFor(Promise.allSettled(adds), call.attempted, own)
+      return (await loadControls()).untilIdle({ ...call, options: own }, flag('delayed', delayed))
+    })
+  }
+
+  /** Whether the queue is paused. It needs DESCRIBE_CONFIGS on the group. */
+  isPaused(options: AdminOptions = {}): Promise<boolean> {
+    return this.#withQueue('describe', options, CALL_OPTIONS, async (own) => {
+      const { describeSettings } = await loadModule(() => import('../admin/admin-queues.ts'))
+      return (await describeSettings(this.#requests, this.name, own)).paused === true
+    })
+  }
+
   /** Stops the delivery of jobs to all workers, as `pauseQueue` does. Running jobs continue. */
   pause(options: AdminOptions = {}): Promise<void> {
     return this.#withQueue('pause', options, CALL_OPTIONS, (own) =>
@@ -280,6 +352,14 @@ export class Jobs<V = unknown, R = unknown> {
   resume(options: AdminOptions = {}): Promise<void> {
     return this.#withQueue('resume', options, CALL_OPTIONS, (own) =>
       this.#host.client.admin().resumeQueue(this.name, own),
+    )
+  }
+
+  /** Lists the dead letters that were neither redriven nor discarded, as `listDeadLetters` does, with their values deserialized. */
+  deadLetters(options: DeadLetterOptions = {}): Promise<FailedJob<V>[]> {
+    const known = { ...DEAD_LETTER_OPTIONS, after: true } as const
+    return this.#withQueue('list the dead letters of', options, known, async (own) =>
+      (await loadContents()).listFailed(this.#requests, this.name, own, this.#format.deserialize),
     )
   }
 
@@ -319,21 +399,9 @@ export class Jobs<V = unknown, R = unknown> {
     job: ScheduledJobOptions = {},
   ): Promise<Schedule> {
     return this.#call(async () => {
-      checkOptions('the options of a scheduled job', job, SCHEDULED_JOB_OPTIONS)
-      writeOptionsOf(job)
       const [own, stopping] = [copyOptions(options, SCHEDULE_OPTIONS), this.#stopping.signal]
-      const { priority = DEFAULT_PRIORITY, key } = job
-      const record = this.#capture(this.#producers.unnamed, value, null, job)
-      await record.validation
-      if (record.failure !== null) throw record.failure
-      const topic = topicOfPriority((await this.#prepare('declare')).layout, priority)
-      const { valuePayload, headers } = record
-      const schedule = await this.#host.client.schedule(name, own, {
-        topic,
-        key,
-        value: valuePayload,
-        headers,
-      })
+      const { topic, key, value: payload, headers } = await this.#scheduledJob(value, job)
+      const schedule = await this.#host.client.schedule(name, own, { topic, key, value: payload, headers })
       const close = (): Promise<void> => {
         this.#schedules.delete(schedule)
         return schedule.close()
@@ -345,18 +413,66 @@ export class Jobs<V = unknown, R = unknown> {
   }
 
   /**
+   * Creates or changes a schedule that the cluster stores until it is removed. The queue's workers add its job at each tick. An equal
+   * definition changes nothing, and a change causes no tick of its own. The value is serialized during the call.
+   *
+   * @throws {ClientError} `CLIENT_BAD_ARGUMENT`, `CLIENT_BAD_FORMAT`, `TOPIC_AUTHORIZATION_FAILED` and others.
+   */
+  setSchedule(
+    name: string,
+    options: StoredScheduleOptions,
+    value: V,
+    job: ScheduledJobOptions = {},
+  ): Promise<void> {
+    return this.#call(async () => {
+      checkOptions('the options of a stored schedule', options, STORED_SCHEDULE_OPTIONS)
+      const own = copyOptions(options, STORED_SCHEDULE_OPTIONS)
+      const scheduled = await this.#scheduledJob(value, job)
+      if (!(await this.#prepare()).isMillrace)
+        throw new ClientError(
+          'CLIENT_UNSUPPORTED_BY_BROKER',
+          `Cannot set schedule ${show(name)}: the broker is Apache Kafka or another product without a key store. Use a Millrace cluster`,
+        )
+      const { setSchedule } = await loadModule(() => import('../schedule/set-schedule.ts'))
+      const { cluster, client } = this.#host
+      const call = { cluster, keys: client.keys(), admin: client.admin(), groupId: this.name }
+      await setSchedule(call, name, own, scheduled)
+    })
+  }
+
+  /** Lists the queue's stored schedules by name, with their definitions and next ticks. */
+  listSchedules(options: AdminOptions = {}): Promise<StoredSchedule<V>[]> {
+    return this.#withQueue('list the schedules of', options, CALL_OPTIONS, async (own, call) => {
+      const listed = await this.#host.client.listSchedules({ ...own, topic: scheduleScopeOf(this.name) })
+      return (await loadContents()).withValues({ ...call, options: own }, listed, this.#format.deserialize)
+    })
+  }
+
+  /**
+   * Removes the schedule that has this name, whether `setSchedule` or `schedule` has created it, at any priority. The jobs that it has
+   * added remain, and a tick that is being sent can still arrive.
+   *
+   * @returns False if there is no such schedule.
+   */
+  removeSchedule(name: string, options: AdminOptions = {}): Promise<boolean> {
+    return this.#withQueue('remove a schedule of', options, CALL_OPTIONS, async (own) => {
+      const { removeFromQueue } = await loadModule(() => import('../schedule/schedule-admin.ts'))
+      return removeFromQueue(this.#host.client.keys(), (await this.#prepare()).layout, name, own)
+    })
+  }
+
+  /**
    * Stores all of the handle's settings in the queue, as `createQueue` does, even over an operator's changes. It removes no priority, and
-   * changes neither `partitions` nor `replicationFactor`.
+   * changes neither `partitions` nor `replicationFactor`. On Kafka, it stores those that Kafka has, and warns of the others.
    */
   configure(options: AdminOptions = {}): Promise<void> {
     return this.#call(async () => {
       checkOptions('the options of configure', options, CALL_OPTIONS)
       const own = copyOptions(options, CALL_OPTIONS)
-      const { createQueue } = await loadModule(() => import('../admin/alter-queue.ts'))
-      const storing = this.#destroyed.then(() =>
-        createQueue(this.#requests, this.name, this.#settings, own, 'store'),
-      )
-      await this.#waitFor(storing, `Cannot configure queue '${this.name}'`, own)
+      const call = { requests: this.#requests, groupId: this.name, attempted: `Cannot configure queue '${this.name}'` }
+      const { configure } = await loadControls()
+      const storing = this.#destroyed.then(() => configure({ ...call, options: own }, this.#settings))
+      await this.#waitFor(storing, call.attempted, own)
     })
   }
 
@@ -393,7 +509,7 @@ export class Jobs<V = unknown, R = unknown> {
 
   /**
    * Runs the handler for the jobs of all priorities, until the signal aborts or the handle or the client is closed. It then finishes
-   * the jobs that it has acquired, and resolves.
+   * the jobs that it has acquired, and resolves. Until it stops, it also sends the ticks of the stored schedules, if it has the rights.
    *
    * @throws {ClientError} As `Queue.run`, and on first use as `createQueue`.
    */
@@ -403,7 +519,18 @@ export class Jobs<V = unknown, R = unknown> {
       const [ownOptions, { deserialize }] = [{ ...options }, this.#format]
       const worker = { ...this.#host, deserialize, concurrency, stopping: this.#stopping.signal }
       const { runJobs } = await loadModule(() => import('./job-worker.ts'))
-      await runJobs({ ...worker, prepare: () => this.#prepareWorker() }, handler, ownOptions)
+      const ended = new AbortController()
+      let ticking = null as Promise<void> | null
+      const prepare = (): Promise<WorkerLayout> =>
+        this.#prepareWorker((setup) => {
+          ticking ??= this.#sendTicks(setup, [ended.signal, worker.stopping, ownOptions.signal])
+        })
+      try {
+        await runJobs({ ...worker, prepare }, handler, ownOptions)
+      } finally {
+        ended.abort()
+        await ticking
+      }
     }
     this.#concurrencies.add(concurrency)
     return track(this.#runs, this.#call(start)).finally(() => this.#concurrencies.delete(concurrency))
@@ -432,6 +559,29 @@ export class Jobs<V = unknown, R = unknown> {
 
   [Symbol.asyncDispose](): Promise<void> {
     return this.close()
+  }
+
+  /** Sends the ticks of the stored schedules, until one of the signals aborts. */
+  async #sendTicks({ layout, names, isMillrace }: Prepared, signals: readonly (AbortSignal | undefined)[]): Promise<void> {
+    if (!isMillrace) return
+    const { StoredSchedules } = await loadModule(() => import('../schedule/stored-schedules.ts'))
+    if (signals.some((signal) => signal?.aborted)) return
+    const stop = new AbortController()
+    const listeners = signals.map((signal) => onAbort(signal, () => stop.abort()))
+    await new StoredSchedules({ requests: this.#requests, keys: this.#host.client.keys(), layout, names }).run(stop.signal)
+    for (const forget of listeners) forget()
+  }
+
+  /** Serializes the job of a schedule, and sets the queue up. */
+  async #scheduledJob(value: V, job: ScheduledJobOptions): Promise<ScheduledJob> {
+    checkOptions('the options of a scheduled job', job, SCHEDULED_JOB_OPTIONS)
+    writeOptionsOf(job)
+    const { priority = DEFAULT_PRIORITY, key } = job
+    const record = this.#capture(this.#producers.unnamed, value, null, job)
+    await record.validation
+    if (record.failure !== null) throw record.failure
+    const topic = topicOfPriority((await this.#prepare('declare')).layout, priority)
+    return { topic, priority, key, value: record.valuePayload, headers: record.headers }
   }
 
   /** Stops the workers and schedules. */
@@ -557,14 +707,15 @@ export class Jobs<V = unknown, R = unknown> {
     verb: string,
     options: O,
     known: Readonly<Record<string, true>>,
-    use: (options: O) => Promise<T>,
+    use: (options: O, call: Omit<QueueCall, 'options'>) => Promise<T>,
   ): Promise<T> {
     return this.#call(async () => {
       checkOptions(`the options to ${verb} a queue`, options, known)
       const own = copyOptions(options, known)
       // Other calls share the setup, so it continues after this call's abort or timeout.
-      await this.#waitFor(this.#prepare(), `Cannot ${verb} queue '${this.name}'`, own)
-      return use(own)
+      const attempted = `Cannot ${verb} queue '${this.name}'`
+      await this.#waitFor(this.#prepare(), attempted, own)
+      return use(own, { requests: this.#requests, groupId: this.name, attempted })
     })
   }
 
@@ -649,12 +800,13 @@ export class Jobs<V = unknown, R = unknown> {
     return (this.#preparing = preparing)
   }
 
-  async #prepareWorker(): Promise<WorkerLayout> {
+  async #prepareWorker(onPrepared: (setup: Prepared) => void): Promise<WorkerLayout> {
     // Keep an earlier setup for the other calls: replacing it could reorder the adds that await it.
     const setup = await (this.#preparing === null ? this.#prepare('declare') : this.#setUp('declare'))
     const { layout, formerPriorities, isMillrace, isDeclared } = setup
     const { checkStored } = await loadSetup()
     checkStored(setup, this.#settings, `Cannot run the jobs of queue '${this.name}'`)
+    onPrepared(setup)
     return {
       ...layout,
       priorities: [...new Set([...layout.priorities, ...formerPriorities])],
@@ -695,6 +847,7 @@ export class Jobs<V = unknown, R = unknown> {
 }
 
 const loadSetup = () => loadModule(() => import('./queue-setup.ts'))
+const loadControls = () => loadModule(() => import('./queue-controls.ts'))
 const loadContents = () => loadModule(() => import('./queue-contents.ts'))
 
 /** Whether an error means that the queue was deleted, or the cluster was reset. A send to a deleted topic can also time out. */

@@ -2,9 +2,9 @@
 import { groupBy } from '../../base/group-by.ts'
 import { JOB_STATES, NO_JOB } from '../../protocol/messages/queue-jobs.ts'
 import { isOlderJob, outcomeKey, type StoredOutcome } from '../../records/job-outcomes.ts'
-import { cancelJob, cancelJobs } from '../admin/admin-jobs.ts'
+import { cancelJob, cancelJobs, moveJob } from '../admin/admin-jobs.ts'
 import type { JobState } from '../admin/admin-queue-types.ts'
-import { brokerError } from '../client-error.ts'
+import { brokerError, ClientError } from '../client-error.ts'
 import { errorCode } from '../../protocol/errors.ts'
 import type { TopicPartition } from '../cluster/topic-info.ts'
 import { keyPartitioner } from '../producer/partitioner.ts'
@@ -95,6 +95,17 @@ export async function cancelNamedJob(call: NamedCall): Promise<boolean> {
     errorCode('OFFSET_NOT_AVAILABLE'),
     'it is replaced again and again. Try again',
   )
+}
+
+/** @returns False unless the name's job was delayed. */
+export async function promoteNamedJob(call: NamedCall): Promise<boolean> {
+  const { topic, partition, job } = await findByName(call)
+  if (job.offset === NO_JOB || job.state !== JOB_STATES.delayed) return false
+  const place = { topic, partition, offset: job.offset }
+  return moveJob(call.requests, call.layout.groupId, place, null, call.options).catch((error: unknown) => {
+    if (error instanceof ClientError && error.code === 'INVALID_RECORD_STATE') return false
+    throw error
+  })
 }
 
 /** Finds the unfinished job with a name. The name is the job's record key, so it determines the partition. */

@@ -4,19 +4,20 @@ import { DEFAULT_PRIORITY, namesOf, priorityTopic, queueTopics } from '../../que
 import { within } from '../../base/wait.ts'
 import { jobNameOf } from '../../records/job-names.ts'
 import { abortable } from '../abortable-waits.ts'
-import { read } from '../admin/admin-dead-letters.ts'
+import { listDeadLetters, read } from '../admin/admin-dead-letters.ts'
 import { listJobs } from '../admin/admin-jobs.ts'
 import { checkPermissions } from '../admin/admin-permissions.ts'
-import type { ListJobsOptions, QueueDescription, QueueOffset } from '../admin/admin-queue-types.ts'
+import type { DeadLetterOptions, ListJobsOptions, QueueDescription, QueueOffset } from '../admin/admin-queue-types.ts'
 import { describeQueue } from '../admin/admin-queues.ts'
 import type { AdminRequests } from '../admin/admin-requests.ts'
 import type { AdminOptions } from '../admin/admin-types.ts'
 import { ClientError, toError } from '../client-error.ts'
 import type { ConsumerRecord } from '../consumer/consumer-options.ts'
 import { DeserializerPending } from '../deserializer-pending.ts'
+import type { ScheduleDescription, StoredSchedule } from '../schedule/schedule-types.ts'
 import { text, type Deserializer } from '../serde.ts'
 import type { Lookup } from './job-lookups.ts'
-import type { JobsCounts, JobStatus, JobValue, ListedJob } from './jobs-types.ts'
+import type { FailedJob, JobsCounts, JobStatus, JobValue, ListedJob } from './jobs-types.ts'
 import { isUnfinished } from './queue-layout.ts'
 import { GroupCoordinator } from '../cluster/group-coordinator.ts'
 
@@ -108,7 +109,6 @@ export async function listWithValues<V>(
   deserialize: Deserializer<V | null>,
 ): Promise<ListedJob<V>[]> {
   const lookup = { requests, options, attempted: `Cannot list the jobs of queue '${groupId}'` }
-  const prefix = priorityTopic(groupId, '')
   const listed: ListedJob<V>[] = []
   const jobs = await listJobs(requests, groupId, options)
   for (const some of groupBy(jobs, ({ topic, partition }) => `${topic} ${partition}`).values()) {
@@ -119,7 +119,7 @@ export async function listWithValues<V>(
       listed.push({
         ...{ topic, partition, offset, timestamp, state, deliveryCount, name },
         key: name === null ? text.deserialize(record?.key ?? null) : null,
-        priority: topic.startsWith(prefix) ? topic.slice(prefix.length) : DEFAULT_PRIORITY,
+        priority: priorityOf(groupId, topic),
         ...(dueMs !== null && { dueMs }),
         ...(id !== undefined && { id }),
         ...(error !== undefined && { error }),
@@ -128,6 +128,43 @@ export async function listWithValues<V>(
     }
   }
   return listed
+}
+
+export async function listFailed<V>(
+  requests: AdminRequests,
+  groupId: string,
+  options: DeadLetterOptions,
+  deserialize: Deserializer<V | null>,
+): Promise<FailedJob<V>[]> {
+  const lookup = { requests, options, attempted: `Cannot list the dead letters of queue '${groupId}'` }
+  const failed: FailedJob<V>[] = []
+  for (const { name = null, key, value, ...letter } of await listDeadLetters(requests, groupId, options))
+    failed.push({
+      ...letter,
+      name,
+      key: name === null ? text.deserialize(key) : null,
+      priority: priorityOf(groupId, letter.origin.topic),
+      ...(await valueOf(lookup, { value }, deserialize)),
+    })
+  return failed
+}
+
+/** The stored ones of these schedules, with their values deserialized. */
+export async function withValues<V>(
+  lookup: Lookup,
+  schedules: readonly ScheduleDescription[],
+  deserialize: Deserializer<V | null>,
+): Promise<StoredSchedule<V>[]> {
+  const stored: StoredSchedule<V>[] = []
+  for (const { topic: _topic, createdMs: _createdMs, value, ...rest } of schedules)
+    if (value !== undefined)
+      stored.push({ ...(rest as StoredSchedule<V>), ...(await valueOf(lookup, { value }, deserialize)) })
+  return stored
+}
+
+function priorityOf(groupId: string, topic: string): string {
+  const prefix = priorityTopic(groupId, '')
+  return topic.startsWith(prefix) ? topic.slice(prefix.length) : DEFAULT_PRIORITY
 }
 
 export async function addValue<R, V>(
@@ -163,7 +200,7 @@ async function readRecords(
 /** A value that cannot be deserialized is reported, not thrown, so that it does not hide the other jobs of a page. */
 async function valueOf<V>(
   { requests, attempted, options }: Lookup,
-  record: ConsumerRecord | undefined,
+  record: { readonly value: Uint8Array | null } | undefined,
   deserialize: Deserializer<V | null>,
 ): Promise<JobValue<V>> {
   if (record === undefined) return { valueError: 'its record was deleted' }

@@ -23,6 +23,7 @@ import {
   getJob,
   guessPartition,
   isNameRunning,
+  promoteNamedJob,
   type NamedCall,
   type PlacedJob,
 } from './named-jobs.ts'
@@ -104,6 +105,10 @@ export class QueueNames {
   /** Cancels the name's job at each priority. */
   async cancel(call: NamedCall): Promise<boolean> {
     return (await this.#search(call, cancelNamedJob)).includes(true)
+  }
+
+  async promote(call: NamedCall): Promise<boolean> {
+    return (await this.#search(call, promoteNamedJob)).includes(true)
   }
 
   add(call: NamedCall, sender: Sender): Promise<Added> {

@@ -12,6 +12,16 @@ export interface SendTrace {
   readonly records: readonly ProducerRecord<unknown, unknown>[]
   /** Headers that a `start` subscriber puts here are added to every record that has no header of that name. */
   readonly headers: Record<string, Payload>
+  /** Set for the tick of a schedule, whose async context is that of the call that started the schedule long ago. */
+  readonly startsTrace?: true
+}
+
+const traceStarts = new WeakSet<object>()
+
+/** Marks a record whose sends have no parent span. */
+export function startingTrace(record: ProducerRecord): ProducerRecord {
+  traceStarts.add(record)
+  return record
 }
 
 export function isSendTraced(): boolean {
@@ -24,7 +34,7 @@ export function traceSend<K, V, T>(
   send: (records: readonly ProducerRecord<K, V>[]) => Promise<T>,
 ): Promise<T> {
   const records = given.map((record) => (isForwarded(record) ? withHeaders(record, []) : record))
-  const message: SendTrace = { clientId, records, headers: {} }
+  const message: SendTrace = { clientId, records, headers: {}, ...(traceStarts.has(given[0]!) && { startsTrace: true }) }
   return runtime.diagnostics!.send.tracePromise(() => {
     const added = Object.entries(message.headers)
     return send(added.length === 0 ? records : records.map((record) => withHeaders(record, added)))

@@ -1,11 +1,12 @@
 /**
- * Computes the tick times of a cron expression in a time zone, in ms since the Unix epoch. Reads no clock.
+ * Computes the tick times of an interval, or of a cron expression in a time zone, in ms since the Unix epoch. Reads no clock.
  *
  * Invariant: a local time fires at the first moment at which the zone's clocks show it or a later one. So at a daylight saving
  * change, a skipped time fires at the change, and a repeated time fires once. An expression that covers every hour keeps its
  * regular interval instead. The parser's own `fixedTimeRule` would do this for lists and ranges, but not for steps.
  */
 import { Cron, CronDate, CronPattern } from 'croner'
+import type { ScheduleDefinition } from '../../queue-model/schedule-keys.ts'
 import { show } from '../check-options.ts'
 import { ClientError, toError } from '../client-error.ts'
 
@@ -30,7 +31,59 @@ const FIELDS = [
   { last: 7, stepMax: 7 },
 ] as const
 
-export class CronTicks {
+/** The most parsed expressions in a `CronCache`, and the most ticks that each remembers. */
+const CACHED = { cronsMax: 1000, ticksMax: 4 }
+
+export abstract class Ticks {
+  /** The first tick after this time, or Infinity. */
+  abstract after(timeMs: number): number
+
+  /** The last tick in `(afterMs, untilMs]`, or null. It uses binary search, because a long downtime can span millions of ticks. */
+  findLast(afterMs: number, untilMs: number): number | null {
+    if (afterMs >= untilMs || this.after(afterMs) > untilMs) return null
+    let [lowMs, highMs] = [afterMs, untilMs]
+    while (highMs - lowMs > 1) {
+      const middleMs = Math.floor((lowMs + highMs) / 2)
+      if (this.after(middleMs) <= untilMs) lowMs = middleMs
+      else highMs = middleMs
+    }
+    return this.after(lowMs)
+  }
+}
+
+class IntervalTicks extends Ticks {
+  readonly #startMs: number
+  readonly #everyMs: number
+
+  constructor(startMs: number, everyMs: number) {
+    super()
+    this.#startMs = startMs
+    this.#everyMs = everyMs
+  }
+
+  after(timeMs: number): number {
+    return this.#startMs + (Math.floor(Math.max(0, timeMs - this.#startMs) / this.#everyMs) + 1) * this.#everyMs
+  }
+}
+
+/** Lets schedules with the same expression share its parsing and its ticks, which take 0.1 ms each. */
+export type CronCache = Map<string, CronTicks>
+
+export function ticksOf(
+  { cron, everyMs, timeZone }: ScheduleDefinition,
+  startMs: number,
+  cache: CronCache = new Map(),
+): Ticks {
+  if (everyMs !== undefined) return new IntervalTicks(startMs, everyMs)
+  const key = `${timeZone} ${cron}`
+  if (cache.size > CACHED.cronsMax) cache.clear()
+  if (!cache.has(key)) cache.set(key, new CronTicks(cron!, timeZone))
+  return cache.get(key)!
+}
+
+export class CronTicks extends Ticks {
+  /** Recent ticks, each with the earliest time that it is known to follow. */
+  readonly #known = new Map<number, number>()
   /** The parsed expression. Unless it covers every hour, it is evaluated in UTC on local wall-clock times. */
   readonly #cron: Cron
   readonly #timeZone: string
@@ -38,6 +91,7 @@ export class CronTicks {
 
   /** @throws {ClientError} `CLIENT_BAD_ARGUMENT`. */
   constructor(cron: string, timeZone: string) {
+    super()
     // Reject an expression with a colon, which the parser would read as a single date. Also reject an empty time zone, which it
     // would read as the machine's zone.
     const expression = checked('cron', cron, 'an expression such as "0 9 * * MON-FRI"', () =>
@@ -51,23 +105,18 @@ export class CronTicks {
     this.#cron = new Cron(expression, { timezone: this.#isEveryHour ? timeZone : 'UTC' })
   }
 
-  /** The first tick after this time, or Infinity. */
   after(timeMs: number): number {
+    for (const [tickMs, fromMs] of this.#known) if (fromMs <= timeMs && timeMs < tickMs) return tickMs
+    if (this.#known.size >= CACHED.ticksMax) this.#known.clear()
+    const tickMs = this.#compute(timeMs)
+    this.#known.set(tickMs, timeMs)
+    return tickMs
+  }
+
+  #compute(timeMs: number): number {
     const fromMs = this.#isEveryHour ? timeMs : this.#highestLocalTime(timeMs)
     const nextMs = this.#cron.nextRun(new Date(fromMs))?.getTime() ?? Infinity
     return this.#isEveryHour || nextMs === Infinity ? nextMs : this.#firstMomentOf(nextMs)
-  }
-
-  /** The last tick in `(afterMs, untilMs]`, or null. It uses binary search, because a long downtime can span millions of ticks. */
-  findLast(afterMs: number, untilMs: number): number | null {
-    if (afterMs >= untilMs || this.after(afterMs) > untilMs) return null
-    let [lowMs, highMs] = [afterMs, untilMs]
-    while (highMs - lowMs > 1) {
-      const middleMs = Math.floor((lowMs + highMs) / 2)
-      if (this.after(middleMs) <= untilMs) lowMs = middleMs
-      else highMs = middleMs
-    }
-    return this.after(lowMs)
   }
 
   /** The latest local time that the clocks have shown up to this moment. */

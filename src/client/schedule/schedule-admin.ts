@@ -1,26 +1,39 @@
 /** Lists and removes schedules, by their keys. */
+import { fromBase64 } from '../../base/base64.ts'
+import { KEY_RESOURCE_PREFIX } from '../../protocol/key-limits.ts'
+import { priorityTopic } from '../../queue-model/queue-topics.ts'
 import {
+  isRemoved,
   parseScheduleKey,
-  parseScheduleTime,
+  parseScheduleState,
   SCHEDULE_KEY_PREFIX,
   SCHEDULE_REMOVED,
   scheduleKey,
+  scheduleScopeOf,
+  type StoredPart,
 } from '../../queue-model/schedule-keys.ts'
 import { checkOptions, show } from '../check-options.ts'
 import { ClientError } from '../client-error.ts'
+import { attemptsOf, isAttemptHeader } from '../jobs/job-attempts.ts'
+import type { QueueLayout } from '../jobs/queue-layout.ts'
+import { unlessDenied } from '../jobs/queue-setup.ts'
 import type { KeyCallOptions, KeyEntry } from '../keys/key-types.ts'
 import type { Keys } from '../keys/keys.ts'
-import type { ListSchedulesOptions, ScheduleDescription } from './schedule-types.ts'
+import { checkName } from './schedule-checks.ts'
+import type { ListSchedulesOptions, ScheduleDescription, StoredScheduleDetails } from './schedule-types.ts'
 
 /**
  * How long the removal marker is kept. Removal stores a marker instead of deleting the key, because running instances read the key
  * every 30 s and would recreate a missing one, as they must after a failover.
  */
 const REMOVED_TTL_MS = 24 * 3_600_000
+/** A stored schedule is overdue once its next tick is this late. */
+const OVERDUE_MS = 10_000
 
 export async function listSchedules(
   keys: Keys,
   options: ListSchedulesOptions,
+  nowMs: number,
 ): Promise<ScheduleDescription[]> {
   checkOptions('the options of listSchedules', options, { topic: true, signal: true, timeoutMs: true })
   const { topic, ...call } = options
@@ -31,16 +44,43 @@ export async function listSchedules(
   )
   return entries.flatMap((entry) => {
     const schedule = parseScheduleKey(entry.key)
-    if (schedule === null || textOf(entry) === SCHEDULE_REMOVED) return []
-    const time = parseScheduleTime(textOf(entry))
+    if (schedule === null || isRemoved(entry.value)) return []
+    const state = parseScheduleState(entry.value)
     return {
       ...schedule,
-      lastTickMs: time?.isStart === false ? time.timeMs : null,
-      createdMs: time?.isStart === true ? time.timeMs : null,
+      lastTickMs: state?.isStart === false ? state.timeMs : null,
+      createdMs: state?.isStart === true ? state.timeMs : null,
+      ...(state?.stored && detailsOf(schedule.topic, state.stored, nowMs)),
     }
   })
 }
 
+function detailsOf(
+  scope: string,
+  { definition, nextMs, value }: StoredPart,
+  nowMs: number,
+): StoredScheduleDetails & Pick<ScheduleDescription, 'value'> {
+  const { topic, priority, key, headers: encoded, hasValue, ...options } = definition
+  const all = encoded.map(([name, text]) => ({ key: name, value: text === null ? null : fromBase64(text) }))
+  const headers = all.filter((header) => !isAttemptHeader(header.key))
+  const prefix = KEY_RESOURCE_PREFIX + scheduleKey(scope, '')
+  return {
+    ...options,
+    value: hasValue ? value : null,
+    jobOptions: {
+      priority,
+      ...(key !== undefined && { key }),
+      ...(headers.length > 0 && { headers }),
+      ...attemptsOf(all),
+    },
+    nextTickMs: nextMs,
+    ...((nextMs ?? Infinity) < nowMs - OVERDUE_MS && {
+      overdue: `Its tick is overdue. It needs a worker of the queue's handle, of 0.9.0 or later, with READ and WRITE on the topic prefix ${prefix}, and WRITE on topic ${topic}`,
+    }),
+  }
+}
+
+/** If the topic has no such schedule, it is taken as a queue, whose other priorities may have one. */
 export async function removeSchedule(
   keys: Keys,
   topic: string,
@@ -50,13 +90,46 @@ export async function removeSchedule(
   const attempted = `Cannot remove schedule ${show(name)}`
   checkOptions('the options of removeSchedule', options, { signal: true, timeoutMs: true })
   checkTopic(attempted, topic)
-  if (typeof name !== 'string' || name === '')
-    throw new ClientError('CLIENT_BAD_ARGUMENT', `${attempted}: expected a name`)
-  const key = scheduleKey(topic, name)
-  const entry = await keys.get(key, options)
-  if (entry === null || textOf(entry) === SCHEDULE_REMOVED) return false
-  // Write unconditionally, so that a tick that is stored concurrently cannot defeat the removal.
-  await keys.put(key, SCHEDULE_REMOVED, { ...options, ttlMs: REMOVED_TTL_MS })
+  checkName(attempted, name)
+  const isFound = await remove(keys, await keys.get(scheduleKey(topic, name), options), options)
+  return isFound || removeAtPriorities(keys, topic, name, options)
+}
+
+/** Removes a queue's stored schedule, and the schedules of that name that instances run at any of its priorities. */
+export async function removeFromQueue(
+  keys: Keys,
+  { groupId, topic }: QueueLayout,
+  name: string,
+  options: KeyCallOptions,
+): Promise<boolean> {
+  checkName(`Cannot remove schedule ${show(name)}`, name)
+  const scope = scheduleScopeOf(groupId)
+  const own = await keys.get(scheduleKey(scope, name), options)
+  const other = topic === scope ? null : await unlessDenied(keys.get(scheduleKey(topic, name), options))
+  const results = await Promise.all([
+    remove(keys, own, options),
+    // A stored schedule under the topic's name belongs to another queue.
+    other && parseScheduleState(other.value)?.stored === undefined && remove(keys, other, options),
+    removeAtPriorities(keys, groupId, name, options),
+  ])
+  return results.includes(true)
+}
+
+async function removeAtPriorities(keys: Keys, groupId: string, name: string, options: KeyCallOptions): Promise<boolean> {
+  const listed = await unlessDenied(keys.list(SCHEDULE_KEY_PREFIX + priorityTopic(groupId, ''), options))
+  const found = (listed?.entries ?? []).filter(
+    ({ key, value }) => parseScheduleKey(key)?.name === name && parseScheduleState(value)?.stored === undefined,
+  )
+  return (await Promise.all(found.map((entry) => remove(keys, entry, options)))).includes(true)
+}
+
+/** Writes unconditionally, so that a tick that is stored concurrently cannot defeat the removal. */
+async function remove(keys: Keys, entry: KeyEntry<Uint8Array> | null, options: KeyCallOptions): Promise<boolean> {
+  if (entry === null || isRemoved(entry.value)) return false
+  const state = parseScheduleState(entry.value)
+  // A stored schedule needs no marker, unless it has replaced one whose instances may still run.
+  if (state?.stored !== undefined && state.removal === 0) return keys.delete(entry.key, options)
+  await keys.put(entry.key, SCHEDULE_REMOVED, { ...options, ttlMs: REMOVED_TTL_MS })
   return true
 }
 
@@ -66,8 +139,4 @@ function checkTopic(attempted: string, topic: unknown): void {
       'CLIENT_BAD_ARGUMENT',
       `${attempted}: expected the name of a topic, got ${show(topic)}`,
     )
-}
-
-function textOf({ value }: KeyEntry<Uint8Array>): string {
-  return new TextDecoder().decode(value)
 }

@@ -1,4 +1,5 @@
-/** The arguments and results of `client.schedule()` and `client.listSchedules()`. */
+/** The arguments and results of the calls on schedules. */
+import type { JobValue, ScheduledJobOptions } from '../jobs/jobs-types.ts'
 import type { KeyCallOptions } from '../keys/key-types.ts'
 import type { ProducerRecord } from '../producer/producer-options.ts'
 
@@ -27,18 +28,49 @@ export interface Schedule extends AsyncDisposable {
   close(): Promise<void>
 }
 
-/** A schedule as the cluster knows it. Its expression and its job are in the application that runs it. */
-export interface ScheduleDescription {
+/** When a stored schedule adds its job. Give either `cron` or `everyMs`. */
+export interface StoredScheduleOptions extends Pick<ScheduleOptions, 'timeZone' | 'missed'> {
+  /** As in `ScheduleOptions`. */
+  readonly cron?: string | undefined
+  /** The time between ticks, in ms. It counts from the call that first sets this interval. */
+  readonly everyMs?: number | undefined
+  /** With `skip` (default), the job has the schedule's name, and a tick adds none while the last one is unfinished. */
+  readonly overlap?: 'skip' | 'allow' | undefined
+}
+
+/** The definition of a stored schedule, apart from its value, and its next tick. */
+export interface StoredScheduleDetails {
+  readonly cron?: string
+  readonly everyMs?: number
+  readonly timeZone: string
+  readonly overlap: 'skip' | 'allow'
+  readonly missed: 'latest' | 'skip'
+  readonly jobOptions: ScheduledJobOptions
+  /** When its next tick is or was due, in ms since the Unix epoch. Null if there is none. */
+  readonly nextTickMs: number | null
+  /** Present if that tick is more than 10 s late. It says what a worker needs to send it. */
+  readonly overdue?: string
+}
+
+/** A stored schedule, from `Jobs.listSchedules`. */
+export interface StoredSchedule<V = unknown>
+  extends StoredScheduleDetails, JobValue<V>, Pick<ScheduleDescription, 'name' | 'lastTickMs'> {}
+
+/** A schedule as the cluster knows it. Only a stored one has a definition; that of any other is in the application that runs it. */
+export interface ScheduleDescription extends Partial<StoredScheduleDetails> {
+  /** The topic that it sends to; for a stored schedule, its queue. */
   readonly topic: string
   readonly name: string
   /** The time of the last tick that was sent, in ms since the Unix epoch. Null before the first. */
   readonly lastTickMs: number | null
-  /** When it was first started. Null once it has had a tick. */
+  /** When it was first started, or got other times. Null once it has had a tick. */
   readonly createdMs: number | null
+  /** The serialized value of a stored schedule's job. */
+  readonly value?: Uint8Array | null
 }
 
 /** Options of `client.listSchedules()`. */
 export interface ListSchedulesOptions extends KeyCallOptions {
-  /** Only the schedules that send to this topic. */
+  /** Only the schedules that send to this topic, or are stored in this queue. */
   readonly topic?: string | undefined
 }

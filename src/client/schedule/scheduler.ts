@@ -1,298 +1,271 @@
 /**
- * Sends one job for each tick of a cron expression. Every instance reads the time of the last sent tick from the key store, sends the
- * next one with an ID, and stores its time. The topic drops the duplicates. Electing one sender would avoid the duplicate sends,
- * but no tick could then be sent until a dead sender's lease expired.
+ * Sends one job for each tick of some schedules, with one timer and one producer. Every instance reads the time of the last sent tick from
+ * the key store, sends the next one with an ID, and stores its time. The topic drops the duplicates. Electing one sender would avoid the
+ * duplicate sends, but no tick could then be sent until a dead sender's lease expired.
  *
- * Invariants (docs/development/jobs-design.md J3): a tick's time is stored only after its job is committed, and the stored time
- * only grows.
+ * Invariants (docs/development/jobs-design.md):
+ * - J3: a tick's time is stored only after its job is committed, and the stored time only grows.
+ * - J30: each send follows a read of the schedule's key, and its time is stored only over what was read.
  */
-import {
-  formatScheduleTime,
-  parseScheduleTime,
-  SCHEDULE_REMOVED,
-  scheduleKey,
-  type ScheduleTime,
-} from '../../queue-model/schedule-keys.ts'
-import type { Admin } from '../admin/admin.ts'
-import { pause, settledBy } from '../abortable-waits.ts'
-import { checkOptions, oneOf, show } from '../check-options.ts'
-import { ClientError, toError } from '../client-error.ts'
+import { Alarm } from '../../base/alarm.ts'
+import { Deque } from '../../base/deque.ts'
+import { formatScheduleState, type ScheduleState } from '../../queue-model/schedule-keys.ts'
+import { settledBy } from '../abortable-waits.ts'
+import { toError } from '../client-error.ts'
 import type { Cluster } from '../cluster/cluster.ts'
 import type { Keys } from '../keys/keys.ts'
+import type { Delivery } from '../producer/producer-options.ts'
 import { Producer } from '../producer/producer.ts'
-import { producerConfig, type ProducerRecord } from '../producer/producer-options.ts'
-import { RecordEncoder } from '../producer/record-encoder.ts'
-import { isBytes } from '../../bytes/is-bytes.ts'
-import { utf8Size } from '../../bytes/utf8.ts'
-import { SCHEDULE_OPTIONS } from './copy-job.ts'
-import { CronTicks } from './cron-ticks.ts'
-import type { Schedule, ScheduledRecord, ScheduleOptions } from './schedule-types.ts'
+import type { Ticks } from './cron-ticks.ts'
 
-/** The size limit of a schedule's name, which leaves space for the tick's time in the job's ID. */
-const NAME_BYTES_MAX = 200
 /** A tick that is later than this counts as missed. A failover is much shorter. */
 const LATE_MS_MAX = 60_000
 /** The timeout of a send, well below the shortest deduplication window. A retry reads the stored time first. */
-const SEND_TIMEOUT_MS = 15_000
-const WINDOW_MS_MIN = 60_000
+export const SEND_TIMEOUT_MS = 15_000
 /** The longest single wait, because the wall clock can be changed during a wait. */
-const WAIT_MS_MAX = 30_000
+export const WAIT_MS_MAX = 30_000
 /** If this machine's clock is ahead of the broker's by more than this, the broker's time is used instead. */
 const CLOCK_AHEAD_MS_MAX = 30_000
 const RETRY_MS = 1000
 /** How long `close` lets a tick finish. */
 const CLOSE_MS = 5000
+/** The ticks in progress. They share batches and commits. */
+const STEPS_MAX = 1000
+/** Searches for due schedules are a ms apart for this many schedules, which bounds their share of the CPU. */
+const SCHEDULES_PER_MS = 250
 
-interface SchedulerParts {
-  readonly cluster: Cluster
-  readonly keys: Keys<string, string>
-  readonly admin: Admin
-  readonly onClosed: (scheduler: Scheduler) => void
-}
-
-interface Progress {
-  /** No tick at or before this time will be sent any more. */
-  readonly timeMs: number
+/** A schedule, as just read from its key. */
+export interface Reading {
+  readonly key: string
   readonly revision: number
+  readonly state: ScheduleState
+  readonly ticks: Ticks
+  readonly missed: 'latest' | 'skip'
+  readonly send: (producer: Producer, id: string) => Promise<Delivery>
 }
 
-export class Scheduler implements Schedule {
+export interface ScheduleSource {
+  /** How often a schedule is read between its ticks. Infinity if the source reports changes with `plan`. */
+  readonly pollMs: number
+  /** @returns Null if the schedule has ended. */
+  readonly read: (name: string, signal: AbortSignal) => Promise<Reading | null>
+  readonly onError?: ((error: Error) => void) | undefined
+}
+
+interface Entry {
   readonly name: string
-  readonly #parts: SchedulerParts
-  readonly #options: ScheduleOptions
-  readonly #record: ProducerRecord
-  readonly #key: string
-  readonly #ticks: CronTicks
+  /** When its next step is due, by `nowMs`. During a step, the earliest time that `plan` was given meanwhile. */
+  dueMs: number
+  /** When it is read at the latest, on the monotonic clock. */
+  readAtMs: number
+  isBusy: boolean
+  failureCount: number
+  /** The last tick that this instance has sent, even if storing its time failed. */
+  sentMs: number
+  /**
+   * The last tick that was a duplicate of a much older job: one that had its name, or one that a wrong clock had sent early. The tick is
+   * not stored as sent, because this machine's clock may be wrong too.
+   */
+  passedMs: number
+}
+
+export class Scheduler {
+  readonly #cluster: Cluster
+  readonly #keys: Keys
+  readonly #source: ScheduleSource
   readonly #producer: Producer
-  readonly #attempted: string
-  /** `#stop` ends the waits between ticks. `#abort` also ends a tick in progress. */
+  readonly #alarm: Alarm
+  readonly #entries = new Map<string, Entry>()
+  readonly #ready = new Deque<Entry>()
+  readonly #steps = new Set<Promise<void>>()
+  /** `#stop` ends the reads. `#abort` also ends a tick in progress. */
   readonly #stop = new AbortController()
   readonly #abort = new AbortController()
   /** When this instance started, on the monotonic clock. */
   readonly #startedMs: number
+  #searchedMs = -Infinity
   /** The broker's time minus the monotonic time, once this machine's wall clock has proved to be ahead. */
   #brokerOffsetMs = Infinity
-  /** The last tick that this instance has sent, even if storing its time failed. */
-  #sentMs = -Infinity
-  /**
-   * The last tick that this instance skipped, because another instance with a wrong clock had already sent it early. The tick is
-   * not stored as sent, because this machine's clock may be wrong too.
-   */
-  #passedMs = -Infinity
-  #isRemoved = false
-  #running: Promise<void> = Promise.resolve()
 
-  /** @param record - From `copyJob`. @throws {ClientError} `CLIENT_BAD_ARGUMENT`. */
-  constructor(parts: SchedulerParts, name: string, options: ScheduleOptions, record: ScheduledRecord) {
-    this.#attempted = `Cannot run schedule ${show(name)}`
-    if (typeof name !== 'string' || name === '' || utf8Size(name) > NAME_BYTES_MAX)
-      throw this.#invalid(`expected a name of 1 to ${NAME_BYTES_MAX} bytes`)
-    checkOptions('the options of a schedule', options, SCHEDULE_OPTIONS)
-    oneOf('missed', options.missed ?? 'latest', ['latest', 'skip'])
-    if (!['function', 'undefined'].includes(typeof options.onError))
-      throw this.#invalid('onError is not a function')
-    // A record that cannot be sent must fail now, and not at the first tick.
-    for (const part of ['key', 'value'] as const) {
-      const payload: unknown = record[part] ?? ''
-      if (typeof payload !== 'string' && !isBytes(payload))
-        throw this.#invalid(
-          `the job's ${part} is of type ${typeof payload}, expected text, a Uint8Array or null; convert it, for example with JSON.stringify`,
-        )
-    }
-    const job = { ...record, value: record.value ?? null }
-    new RecordEncoder(producerConfig({})).encode(job, 0)
-    this.name = name
-    this.#parts = parts
-    this.#options = options
-    this.#record = { ...job, key: record.key === undefined ? name : record.key }
-    this.#key = scheduleKey(record.topic, name)
-    this.#ticks = new CronTicks(options.cron, options.timeZone ?? 'UTC')
-    if (this.next() === null) throw this.#invalid(`${show(options.cron)} names no future time`)
-    this.#startedMs = parts.cluster.ports.clock.monotonicMs()
+  constructor(cluster: Cluster, keys: Keys, source: ScheduleSource) {
+    this.#cluster = cluster
+    this.#keys = keys
+    this.#source = source
+    this.#startedMs = cluster.ports.clock.monotonicMs()
+    this.#alarm = new Alarm(cluster.ports.clock, () => this.#findDue())
     const timeouts = { deliveryTimeoutMs: SEND_TIMEOUT_MS, lineTimeoutMs: SEND_TIMEOUT_MS }
-    this.#producer = new Producer(parts.cluster, timeouts, () => undefined)
+    const mayCreateTopics = source.pollMs < Infinity
+    this.#producer = new Producer(cluster, { ...timeouts, mayCreateTopics }, () => undefined)
   }
 
-  async start(): Promise<this> {
-    try {
-      await this.#checkTopic()
-      await this.#readProgress(true)
-    } catch (error) {
-      await this.close()
-      throw error
-    }
-    this.#running = this.#run()
-    return this
-  }
-
-  next(): Date | null {
-    const tickMs = this.#ticks.after(this.#nowMs())
-    return this.#isRemoved || tickMs === Infinity ? null : new Date(tickMs)
-  }
-
-  async close(): Promise<void> {
-    const { clock } = this.#parts.cluster.ports
-    this.#stop.abort()
-    await settledBy(clock, clock.monotonicMs() + CLOSE_MS, this.#running)
-    this.#abort.abort()
-    await this.#producer.abort()
-    this.#parts.onClosed(this)
-  }
-
-  [Symbol.asyncDispose](): Promise<void> {
-    return this.close()
-  }
-
-  async #checkTopic(): Promise<void> {
-    const { topic } = this.#record
-    const [described] = await this.#parts.admin.describeConfigs([{ type: 'topic', name: topic }], {
-      signal: this.#stop.signal,
-    })
-    const windowMs = Number(
-      described?.configs.find(({ name }) => name === 'deduplication.window.ms')?.value ?? 0,
-    )
-    if (windowMs < WINDOW_MS_MIN)
-      throw this.#invalid(
-        `topic '${topic}' needs a deduplication.window.ms of at least ${WINDOW_MS_MIN}. Set it, or use createQueue`,
-      )
-  }
-
-  async #run(): Promise<void> {
-    const { signal } = this.#stop
-    let failureCount = 0
-    while (!signal.aborted) {
-      let waitMs: number
-      try {
-        waitMs = await this.#step()
-        failureCount = 0
-      } catch (error) {
-        this.#report(toError(error))
-        waitMs = RETRY_MS * ++failureCount
-      }
-      // The pause rejects only when the signal aborts, which ends the loop.
-      await pause(
-        this.#parts.cluster.ports.clock,
-        Math.min(waitMs, WAIT_MS_MAX),
-        this.#attempted,
-        signal,
-      ).catch(() => undefined)
-    }
-  }
-
-  /** @returns How long to wait for the next step. */
-  async #step(): Promise<number> {
-    const { clock, logger } = this.#parts.cluster.ports
-    const readAtMs = clock.monotonicMs()
-    const progress = await this.#readProgress(false)
-    if (progress === null) {
-      this.#isRemoved = true
-      logger.warn('Stopped a schedule, because it was removed', {
-        event: 'client.schedule_removed',
-        schedule: this.name,
-      })
-      void this.close()
-      return 0
-    }
-    if (this.#sentMs <= progress.timeMs) {
-      // Read again if too much time has passed. After a process suspension, another instance may have sent the tick longer ago
-      // than the deduplication window.
-      if (clock.monotonicMs() - readAtMs > SEND_TIMEOUT_MS) return 0
-      const nowMs = this.#nowMs()
-      const tickMs = this.#tickAfter(Math.max(progress.timeMs, this.#passedMs), nowMs)
-      if (tickMs > nowMs) return tickMs - nowMs
-      const id = `${this.name}@${new Date(tickMs).toISOString()}`
-      const { timestamp, duplicate } = await this.#producer.send(this.#record, { id })
-      const isEarly = tickMs - timestamp > CLOCK_AHEAD_MS_MAX
-      // The tick seems early, but it is a duplicate, which has the timestamp of its original. That timestamp says nothing about
-      // this machine's clock, so just skip the tick.
-      if (isEarly && duplicate === true && this.#brokerOffsetMs === Infinity) {
-        this.#passedMs = tickMs
-        return 0
-      }
-      // The tick was sent early, so use the broker's time from now on. Do not store the future tick, which would stop the
-      // instances with correct clocks.
-      if (isEarly && duplicate !== true) {
-        this.#passedMs = -Infinity
-        this.#brokerOffsetMs = timestamp - clock.monotonicMs()
-        logger.warn(
-          "Sent a scheduled job early: this machine's clock is ahead of the broker's; using the broker's time",
-          {
-            event: 'client.schedule_clock_ahead',
-            schedule: this.name,
-            aheadMs: tickMs - timestamp,
-          },
-        )
-        return 0
-      }
-      // Update the offset on each send, because the wrong clock may have been the broker's, and may have been corrected since.
-      if (this.#brokerOffsetMs < Infinity && duplicate !== true)
-        this.#brokerOffsetMs = timestamp - clock.monotonicMs()
-      this.#sentMs = tickMs
-    }
-    await this.#store({ timeMs: this.#sentMs, isStart: false }, progress.revision)
-    return 0
-  }
-
-  #tickAfter(lastMs: number, nowMs: number): number {
-    const runningMs = this.#parts.cluster.ports.clock.monotonicMs() - this.#startedMs
-    const missedUntilMs = Math.floor(nowMs - Math.min(runningMs, LATE_MS_MAX))
-    const missedMs = this.#options.missed === 'skip' ? null : this.#ticks.findLast(lastMs, missedUntilMs)
-    return missedMs ?? this.#ticks.after(Math.max(lastMs, missedUntilMs))
-  }
-
-  /**
-   * Reads the schedule's progress. A new schedule starts at the current time, and so does a removed one if this instance is just
-   * starting.
-   *
-   * @returns Null if the schedule was removed while this instance was running.
-   */
-  async #readProgress(isStarting: boolean): Promise<Progress | null> {
-    const key = this.#key
-    for (;;) {
-      const entry = await this.#parts.keys.get(key, { signal: this.#abort.signal })
-      if (entry?.value === SCHEDULE_REMOVED && !isStarting) return null
-      if (entry !== null && entry.value !== SCHEDULE_REMOVED) {
-        const stored = parseScheduleTime(entry.value)
-        if (stored === null) throw this.#invalid(`key ${show(key)} does not hold a time. Delete it`)
-        // Use this instance's start time if it is earlier than the stored creation time, which came from another machine's
-        // unverified clock.
-        const ownStartMs = this.#nowMs() - (this.#parts.cluster.ports.clock.monotonicMs() - this.#startedMs)
-        return {
-          timeMs: stored.isStart ? Math.min(stored.timeMs, Math.floor(ownStartMs)) : stored.timeMs,
-          revision: entry.revision,
-        }
-      }
-      await this.#store({ timeMs: this.#nowMs(), isStart: true }, entry?.revision ?? 0)
-    }
-  }
-
-  /** Stores the time if the key is unchanged. If another instance wrote first, the next read returns that instance's time. */
-  async #store(time: ScheduleTime, revision: number): Promise<void> {
-    const key = this.#key
-    await this.#parts.keys.compareAndSet([{ key, revision }], [{ key, value: formatScheduleTime(time) }], {
-      signal: this.#abort.signal,
-    })
-  }
-
-  #nowMs(): number {
-    const { clock } = this.#parts.cluster.ports
+  get nowMs(): number {
+    const { clock } = this.#cluster.ports
     return Math.floor(Math.min(clock.wallTimeMs(), clock.monotonicMs() + this.#brokerOffsetMs))
   }
 
-  #report(error: Error): void {
+  get runningMs(): number {
+    return this.#cluster.ports.clock.monotonicMs() - this.#startedMs
+  }
+
+  /** Reads a schedule at this time, and then sends what is due. Infinity forgets it. */
+  plan(name: string, dueMs: number): void {
+    const entry = this.#entries.get(name) ?? {
+      ...{ name, dueMs, readAtMs: Infinity, isBusy: false },
+      ...{ failureCount: 0, sentMs: -Infinity, passedMs: -Infinity },
+    }
+    this.#entries.set(name, entry)
+    entry.dueMs = entry.isBusy ? Math.min(entry.dueMs, dueMs) : dueMs
+    if (!entry.isBusy) this.#arm(entry)
+  }
+
+  /** Never rejects. */
+  async close(): Promise<void> {
+    const { clock } = this.#cluster.ports
+    this.#stop.abort()
+    this.#alarm.clear()
+    await settledBy(clock, clock.monotonicMs() + CLOSE_MS, Promise.all(this.#steps))
+    this.#abort.abort()
+    await this.#producer.abort()
+  }
+
+  report(name: string, error: unknown): void {
     if (this.#stop.signal.aborted) return
     const warn = (cause: unknown): void =>
-      this.#parts.cluster.outageLog.warn('Cannot send a scheduled job; retrying', {
+      this.#cluster.outageLog.warn('Cannot send a scheduled job; retrying', {
         event: 'client.schedule_failed',
-        schedule: this.name,
+        schedule: name,
         error: toError(cause),
       })
-    Promise.resolve(error)
-      .then(this.#options.onError ?? warn)
+    Promise.resolve(toError(error))
+      .then(this.#source.onError ?? warn)
       .catch(warn)
   }
 
-  #invalid(cause: string): ClientError {
-    return new ClientError('CLIENT_BAD_ARGUMENT', `${this.#attempted}: ${cause}`)
+  #arm({ name, dueMs, readAtMs }: Entry): void {
+    if (dueMs === Infinity && readAtMs === Infinity) this.#entries.delete(name)
+    else this.#wake(Math.min(dueMs - this.nowMs, readAtMs - this.#cluster.ports.clock.monotonicMs()))
+  }
+
+  #wake(afterMs: number): void {
+    if (this.#stop.signal.aborted) return
+    const atMs = this.#cluster.ports.clock.monotonicMs() + Math.min(afterMs, WAIT_MS_MAX)
+    this.#alarm.set(Math.max(atMs, this.#searchedMs + this.#entries.size / SCHEDULES_PER_MS))
+  }
+
+  #findDue(): void {
+    const { clock, random } = this.#cluster.ports
+    this.#searchedMs = clock.monotonicMs()
+    const { nowMs } = this
+    const due: Entry[] = []
+    let waitMs = Infinity
+    for (const entry of this.#entries.values()) {
+      if (entry.isBusy) continue
+      const leftMs = Math.min(entry.dueMs - nowMs, entry.readAtMs - this.#searchedMs)
+      if (leftMs > 0) waitMs = Math.min(waitMs, leftMs)
+      else due.push(entry)
+    }
+    // Each instance starts at another schedule, so that they share the work of many ticks.
+    const first = due.length > STEPS_MAX ? random.below(due.length) : 0
+    for (const entry of [...due.slice(first), ...due.slice(0, first)]) {
+      entry.isBusy = true
+      entry.dueMs = entry.readAtMs = Infinity
+      this.#ready.push(entry)
+    }
+    if (waitMs < Infinity) this.#wake(waitMs)
+    this.#startSteps()
+  }
+
+  #startSteps(): void {
+    while (this.#steps.size < STEPS_MAX && this.#ready.count > 0 && !this.#stop.signal.aborted) {
+      const step = this.#visit(this.#ready.shift()!).then(() => {
+        this.#steps.delete(step)
+        this.#startSteps()
+      })
+      this.#steps.add(step)
+    }
+  }
+
+  async #visit(entry: Entry): Promise<void> {
+    let [dueMs, waitMs]: [number | null, number] = [Infinity, this.#source.pollMs]
+    try {
+      dueMs = await this.#step(entry)
+      entry.failureCount = 0
+    } catch (error) {
+      this.report(entry.name, error)
+      waitMs = Math.min(RETRY_MS * ++entry.failureCount, WAIT_MS_MAX)
+    }
+    entry.isBusy = false
+    entry.dueMs = Math.min(entry.dueMs, dueMs ?? Infinity)
+    if (dueMs !== null) entry.readAtMs = this.#cluster.ports.clock.monotonicMs() + waitMs
+    this.#arm(entry)
+  }
+
+  /** @returns When the next step is due. Null if the schedule has ended. */
+  async #step(entry: Entry): Promise<number | null> {
+    const { clock } = this.#cluster.ports
+    const readAtMs = clock.monotonicMs()
+    const reading = await this.#source.read(entry.name, this.#stop.signal)
+    if (reading === null) return null
+    const { state, ticks } = reading
+    const { stored } = state
+    if (entry.sentMs <= state.timeMs) {
+      // Read again if too much time has passed. After a process suspension, another instance may have sent the tick longer ago
+      // than the deduplication window.
+      if (clock.monotonicMs() - readAtMs > SEND_TIMEOUT_MS) return 0
+      const { nowMs } = this
+      // A tick that was passed in the future is the work of a wrong clock.
+      const passedMs = stored !== undefined && stored.passedMs <= nowMs ? stored.passedMs : 0
+      const tickMs = this.#tickAfter(reading, Math.max(state.timeMs, entry.passedMs, passedMs), nowMs)
+      if (tickMs > nowMs) {
+        // Missed ticks were left out, so the schedule must not look overdue.
+        if ((stored?.nextMs ?? Infinity) <= nowMs) await this.#store(reading, state, tickMs)
+        return tickMs
+      }
+      const delivery = await reading.send(this.#producer, `${entry.name}@${new Date(tickMs).toISOString()}`)
+      if (!this.#checkClock(entry, tickMs, delivery)) {
+        if (stored !== undefined && entry.passedMs === tickMs)
+          await this.#store(reading, { ...state, stored: { ...stored, passedMs: tickMs } }, ticks.after(tickMs))
+        return 0
+      }
+      entry.sentMs = tickMs
+    }
+    const nextMs = ticks.after(entry.sentMs)
+    return (await this.#store(reading, { ...state, timeMs: entry.sentMs, isStart: false }, nextMs)) ? nextMs : 0
+  }
+
+  /** Compares a tick's time with the broker's timestamp of its job. @returns Whether the time may be stored. */
+  #checkClock(entry: Entry, tickMs: number, { timestamp, duplicate }: Delivery): boolean {
+    const { clock, logger } = this.#cluster.ports
+    const isEarly = tickMs - timestamp > CLOCK_AHEAD_MS_MAX
+    const isCorrected = this.#brokerOffsetMs < Infinity
+    // A duplicate has the timestamp of its original, which says nothing about this machine's clock.
+    if (duplicate === true) {
+      if (isEarly && !isCorrected) entry.passedMs = tickMs
+      return !isEarly || (isCorrected && tickMs <= this.nowMs)
+    }
+    // Update the offset on each send, because the wrong clock may have been the broker's, and may have been corrected since.
+    if (isEarly || isCorrected) this.#brokerOffsetMs = timestamp - clock.monotonicMs()
+    if (!isEarly) return true
+    // Do not store the future tick, which would stop the instances with correct clocks.
+    if (!isCorrected) for (const each of this.#entries.values()) each.passedMs = -Infinity
+    logger.warn(
+      "Sent a scheduled job early: this machine's clock is ahead of the broker's; using the broker's time",
+      { event: 'client.schedule_clock_ahead', schedule: entry.name, aheadMs: tickMs - timestamp },
+    )
+    return false
+  }
+
+  #tickAfter({ ticks, missed }: Reading, lastMs: number, nowMs: number): number {
+    const missedUntilMs = Math.floor(nowMs - Math.min(this.runningMs, LATE_MS_MAX))
+    const missedMs = missed === 'skip' ? null : ticks.findLast(lastMs, missedUntilMs)
+    return missedMs ?? ticks.after(Math.max(lastMs, missedUntilMs))
+  }
+
+  /** @returns False if the key has changed since it was read. */
+  async #store({ key, revision }: Reading, state: ScheduleState, nextMs: number): Promise<boolean> {
+    const stored = state.stored && { ...state.stored, nextMs: nextMs === Infinity ? null : nextMs }
+    const value = formatScheduleState({ ...state, ...(stored && { stored }) })
+    const options = { signal: this.#abort.signal }
+    return (await this.#keys.compareAndSet([{ key, revision }], [{ key, value }], options)).succeeded
   }
 }

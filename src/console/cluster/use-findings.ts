@@ -17,6 +17,8 @@ import { readClusterMinimum } from '../../health/upgraded-replication.ts'
 
 const QUEUE_POLL_MS = 10_000
 const MIRROR_POLL_MS = 10_000
+/** Schedules are polled rarely, because there may be thousands. */
+const SCHEDULE_POLL_MS = 60_000
 /** Transactions are polled rarely, because the check describes the producers of every partition. */
 const TRANSACTION_POLL_MS = 60_000
 /** Configs are polled rarely, because the check reads a config of every replicated topic. */
@@ -93,6 +95,12 @@ export function useFindings(cluster: ClusterDescription, topics: readonly TopicD
     refetchInterval: MIRROR_POLL_MS,
     queryFn: async () => ({ statuses: (await readMirrorStatuses(client, READ)) ?? [], nowMs: Date.now() }),
   })
+  const schedules = useQuery({
+    queryKey: ['health-schedules'],
+    enabled: topics.some(({ name }) => name === KEY_STORE_TOPIC),
+    refetchInterval: SCHEDULE_POLL_MS,
+    queryFn: () => client.listSchedules(READ),
+  })
   const hasNoController = cluster.controllerId === null || (quorum.isError && !isDenied(quorum.error))
   const facts = {
     cluster,
@@ -107,6 +115,7 @@ export function useFindings(cluster: ClusterDescription, topics: readonly TopicD
     topicConfigs: queueTopicConfigs.data,
     nowMs: queues.dataUpdatedAt,
     mirrors: mirrors.data,
+    schedules: schedules.data,
     stuckTransactions: stuckTransactions.data,
   }
   const { findings, notes } = assessHealth(facts)
@@ -119,6 +128,7 @@ export function useFindings(cluster: ClusterDescription, topics: readonly TopicD
     queueTopicConfigs,
     stuckTransactions,
     mirrors,
+    schedules,
   ]
   // Remember failures across retries, because a query without data clears its error during each new attempt.
   const failures = useRef<boolean[]>([])

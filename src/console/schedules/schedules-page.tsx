@@ -1,4 +1,4 @@
-/** The schedules that applications have started, with their last ticks. */
+/** The schedules that applications have started or stored, with their ticks. */
 import { TextInput } from '@mantine/core'
 import { useDebouncedValue } from '@mantine/hooks'
 import { useQuery } from '@tanstack/react-query'
@@ -10,18 +10,31 @@ import { onTopic } from '../session/permissions.ts'
 import { READ, useSession } from '../session/session.ts'
 import { Action, ConfirmForm } from '../ui/action.tsx'
 import { DataTable, nameColumn, type Column } from '../ui/data-table.tsx'
-import { formatTime } from '../ui/format.ts'
+import { formatTime, visible } from '../ui/format.ts'
 import { Empty, Loaded, Page } from '../ui/states.tsx'
 
 const TYPING_PAUSE_MS = 250
+const VALUE_BYTES_SHOWN = 500
 const NEEDS = [onTopic('WRITE')]
 
 const COLUMNS: readonly Column<ScheduleDescription>[] = [
   nameColumn('Schedule', ({ name }) => name),
   nameColumn('Topic', ({ topic }) => topic, 'topics'),
+  { title: 'Definition', width: 'minmax(240px, 3fr)', cell: (schedule) => <Definition {...schedule} /> },
+  {
+    title: 'Next tick',
+    width: 'minmax(240px, 2fr)',
+    cell: ({ nextTickMs = null, overdue }) => (
+      <span title={overdue}>
+        {overdue === undefined ? '' : 'Overdue: '}
+        {formatTime(nextTickMs)}
+      </span>
+    ),
+    sortBy: ({ nextTickMs }) => nextTickMs ?? Infinity,
+  },
   {
     title: 'Last tick',
-    width: 'minmax(280px, 2fr)',
+    width: 'minmax(250px, 2fr)',
     cell: ({ lastTickMs, createdMs }) =>
       createdMs === null ? formatTime(lastTickMs) : `None since ${formatTime(createdMs)}`,
     sortBy: ({ lastTickMs }) => lastTickMs ?? 0,
@@ -70,7 +83,7 @@ export function SchedulesPage(): ReactNode {
               keyOf={(schedule) => `${schedule.topic}/${schedule.name}`}
               empty={
                 <Empty title={topic === '' ? 'No schedules yet' : 'This topic has no schedule'}>
-                  Applications send jobs at fixed times with <code>client.schedule()</code>.
+                  Applications send jobs at fixed times with <code>jobs.setSchedule()</code>.
                 </Empty>
               }
             />
@@ -79,6 +92,14 @@ export function SchedulesPage(): ReactNode {
       </div>
     </Page>
   )
+}
+
+function Definition({ cron, everyMs, timeZone, overlap, jobOptions, value }: ScheduleDescription): ReactNode {
+  if (overlap === undefined) return 'In the application'
+  const times = everyMs === undefined ? `${cron} (${timeZone})` : `Every ${everyMs / 1000} s`
+  const start = new TextDecoder().decode(value?.subarray(0, VALUE_BYTES_SHOWN))
+  const text = visible(`${times}, overlap ${overlap}, priority ${jobOptions?.priority}: ${start}`)
+  return <span title={text}>{text}</span>
 }
 
 function RemoveForm({ topic, name }: ScheduleDescription): ReactNode {

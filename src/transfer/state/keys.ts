@@ -8,7 +8,7 @@
 import { mapConcurrently } from '../../base/map-concurrently.ts'
 import { MIRROR_KEY_PREFIX } from '../../base/mirror-keys.ts'
 import { REVISION_MARGIN } from '../../base/revision-margin.ts'
-import { parseScheduleKey, parseScheduleTime, SCHEDULE_REMOVED } from '../../queue-model/schedule-keys.ts'
+import { hasDefinition, isRemoved, parseScheduleKey, parseScheduleState, topicOfSchedule } from '../../queue-model/schedule-keys.ts'
 import type { Client } from '../../client/client.ts'
 import type { KeyEntry } from '../../client/keys/key-types.ts'
 import type { MirrorFinding } from '../../health/mirror-status.ts'
@@ -57,9 +57,8 @@ export const keyKind: FollowedKind<Entry> = {
     },
     // Switching a topic to the target stops the mirroring only of its schedules' keys, because no other key belongs to a topic.
     isUpToTarget(change, switched) {
-      const schedule = parseScheduleKey(change.id)
-      if (schedule === null || !switched.hasTopic(schedule.topic)) return false
-      return !(timeOf(change.to) > timeOf(change.from))
+      const topic = topicOfSchedule(change.id, (change.to ?? change.from)!.value)
+      return topic !== null && switched.hasTopic(topic) && !(leadOfSource(change) > 0)
     },
     async countLeftOut({ source, target, isSourceMillrace, signal }) {
       if (!isSourceMillrace) return 0
@@ -151,7 +150,7 @@ async function pass(
       copies.filter((entry) => isPermanent(entry) || source.has(entry.key)),
     ),
     subjectOf,
-    isInScope: ({ key }) => isScheduleOf(round.scope!, key),
+    isInScope: ({ key, value }) => isScheduleOf(round.scope!, key, value),
     findWinner,
     // Copy deletions from an empty source key store only if its revision shows that it has had writes. A store that lost its
     // contents starts again at revision 0, or at a multiple of `REVISION_MARGIN`.
@@ -207,19 +206,20 @@ async function pass(
  * Resolves a conflict on a schedule's key. A schedule's time only increases, so the later time wins, whichever cluster wrote it.
  * The source decides whether the schedule exists.
  */
-function findWinner({ id, from, to }: Change<Entry>): 'source' | 'target' | null {
+function findWinner(change: Change<Entry>): 'source' | 'target' | null {
+  const { id, from, to } = change
   if (parseScheduleKey(id) === null) return null
-  if (to === null || textOf(from) === SCHEDULE_REMOVED || timeOf(to) > timeOf(from)) return 'source'
-  return timeOf(to) <= timeOf(from) ? 'target' : null
+  const leadMs = leadOfSource(change)
+  if (to === null || (from !== null && isRemoved(from.value)) || leadMs > 0) return 'source'
+  return leadMs <= 0 ? 'target' : null
 }
 
-/** NaN unless the entry has a schedule's time. */
-function timeOf(entry: Entry | null): number {
-  return parseScheduleTime(textOf(entry))?.timeMs ?? NaN
-}
-
-function textOf(entry: Entry | null): string {
-  return new TextDecoder().decode(entry?.value)
+/** How much later the source's schedule has ticked or, if the definitions differ, was changed. NaN unless both clusters have it. */
+function leadOfSource({ from, to }: Change<Entry>): number {
+  const [copy, original] = [from && parseScheduleState(from.value), to && parseScheduleState(to.value)]
+  if (copy === null || original === null) return NaN
+  if (hasDefinition(copy, original.stored?.definition, original.stored?.value)) return original.timeMs - copy.timeMs
+  return (original.stored?.changedMs ?? original.timeMs) - (copy.stored?.changedMs ?? copy.timeMs)
 }
 
 async function listAll(client: Client, signal?: AbortSignal): Promise<Entry[]> {

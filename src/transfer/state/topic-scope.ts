@@ -1,5 +1,5 @@
 /** What belongs to a selection of topics: their groups, schemas, schedules and ACLs. Pure. */
-import { parseScheduleKey, scheduleKey } from '../../queue-model/schedule-keys.ts'
+import { parseScheduleKey, scheduleKey, scheduleScopeOf, topicOfSchedule } from '../../queue-model/schedule-keys.ts'
 import { findTopicOfSubject, SUBJECT_RESOURCE_PREFIX } from '../../base/subject-names.ts'
 import { KEY_RESOURCE_PREFIX } from '../../protocol/key-limits.ts'
 import { covers, EVERYONE, type Acl } from './acl-patterns.ts'
@@ -24,8 +24,8 @@ export function signOf(scope: TopicScope | undefined): string {
   return scope === undefined ? '*' : [...scope.topics].sort().join()
 }
 
-export function isScheduleOf({ topics }: TopicScope, key: string): boolean {
-  return topics.has(parseScheduleKey(key)?.topic ?? '')
+export function isScheduleOf({ topics }: TopicScope, key: string, value: Uint8Array): boolean {
+  return topics.has(topicOfSchedule(key, value) ?? '')
 }
 
 /** The topic after which a subject is named, in any context. */
@@ -38,8 +38,10 @@ export function selectAcls(acls: readonly Acl[], scope: TopicScope): Acl[] {
   const topicResources = [...scope.topics].flatMap((topic) => [
     topic,
     ...['key', 'value'].map((part) => `${SUBJECT_RESOURCE_PREFIX}${topic}-${part}`),
-    KEY_RESOURCE_PREFIX + scheduleKey(topic, ''),
   ])
+  // The groups include the topics' names.
+  const scheduled = new Set(Array.from(scope.groups, scheduleScopeOf))
+  for (const one of scheduled) topicResources.push(KEY_RESOURCE_PREFIX + scheduleKey(one, ''))
   const resources = new Map<Acl['resourceType'], ReadonlySet<string>>([
     ['TOPIC', new Set(topicResources)],
     ['GROUP', scope.groups],
@@ -47,7 +49,7 @@ export function selectAcls(acls: readonly Acl[], scope: TopicScope): Acl[] {
   const applies = ({ resourceType, resourceName: name, patternType }: Acl): boolean => {
     const names = resources.get(resourceType)
     if (names === undefined || names.size === 0) return false
-    if (name.startsWith(KEY_RESOURCE_PREFIX) && isScheduleOf(scope, name.slice(KEY_RESOURCE_PREFIX.length)))
+    if (name.startsWith(KEY_RESOURCE_PREFIX) && scheduled.has(parseScheduleKey(name.slice(KEY_RESOURCE_PREFIX.length))?.topic ?? ''))
       return true
     if (patternType === 'LITERAL') return name === '*' || names.has(name)
     return [...names].some((one) => one.startsWith(name))

@@ -125,8 +125,8 @@ export const JOB_TOPIC_BUGS: readonly PlantedBug[] = [
   {
     id: 'tick-without-id',
     file: 'src/client/schedule/scheduler.ts',
-    find: 'this.#producer.send(this.#record, { id })',
-    replace: 'this.#producer.send(this.#record, { id: String(readAtMs) + id })',
+    find: '`${entry.name}@${new Date(tickMs).toISOString()}`',
+    replace: '`${readAtMs}${entry.name}@${new Date(tickMs).toISOString()}`',
     what: 'each instance sends a tick under its own ID',
     breaks: ['J3'],
     scenarios: [],
@@ -135,8 +135,8 @@ export const JOB_TOPIC_BUGS: readonly PlantedBug[] = [
   {
     id: 'earlier-tick-wins',
     file: 'src/transfer/state/keys.ts',
-    find: "timeOf(to) <= timeOf(from) ? 'target'",
-    replace: "timeOf(to) <= timeOf(from) ? 'source'",
+    find: "leadMs <= 0 ? 'target'",
+    replace: "leadMs <= 0 ? 'source'",
     what: "a mirror sets a schedule back, which then repeats the old primary's last tick",
     breaks: ['J3'],
     scenarios: [],
@@ -145,8 +145,8 @@ export const JOB_TOPIC_BUGS: readonly PlantedBug[] = [
   {
     id: 'tick-ignores-stored-time',
     file: 'src/client/schedule/scheduler.ts',
-    find: 'this.#tickAfter(Math.max(progress.timeMs, this.#passedMs), nowMs)',
-    replace: 'this.#tickAfter(Math.max(0, this.#sentMs), nowMs)',
+    find: 'Math.max(state.timeMs, entry.passedMs, passedMs)',
+    replace: 'Math.max(0, entry.sentMs, passedMs)',
     what: 'an instance knows only the ticks that it has sent itself',
     breaks: ['J3'],
     scenarios: [],

@@ -1,0 +1,121 @@
+/** The calls of a handle that take several admin requests: promoting all jobs, awaiting an idle queue, and storing the settings. */
+import { groupBy } from '../../base/group-by.ts'
+import { errorCode } from '../../protocol/errors.ts'
+import { CHANGED_JOBS_MAX, JOB_ACTIONS } from '../../protocol/messages/queue-jobs.ts'
+import { pause } from '../abortable-waits.ts'
+import { alterConfigs } from '../admin/admin-configs.ts'
+import { byPlace } from '../admin/admin-groups.ts'
+import { listJobs } from '../admin/admin-jobs.ts'
+import type { NewQueue, QueueDescription, QueueOffset } from '../admin/admin-queue-types.ts'
+import { describeQueue, describeSettings } from '../admin/admin-queues.ts'
+import { listOffsets } from '../admin/admin-records.ts'
+import { createQueue, UnsupportedQueueError, type QueueCall } from '../admin/alter-queue.ts'
+import type { ConfigChange } from '../admin/admin-types.ts'
+import { callLeader } from '../admin/leader-call.ts'
+import { brokerError, ClientError } from '../client-error.ts'
+import { GroupCoordinator } from '../cluster/group-coordinator.ts'
+import { groupConfigsOf, SETTING_NAMES } from '../queue-settings.ts'
+import { warnOfUnsupported } from './queue-setup.ts'
+
+const POLL_MS = 50
+/** The errors of a job that has started or ended. */
+const NOT_DELAYED: readonly number[] = [errorCode('OFFSET_OUT_OF_RANGE'), errorCode('INVALID_RECORD_STATE')]
+
+/** Makes one pass over the delayed jobs, up to the end offsets at its start, so it ends even while jobs keep failing or arriving. */
+export async function promoteAll(call: QueueCall): Promise<number> {
+  const { requests, groupId, options } = call
+  const ends = await endsOf(call, await describe(call))
+  const isOld = (job: QueueOffset): boolean => ends.some((end) => byPlace(end, job) === 0 && job.offset < end.offset)
+  const tally = { count: 0 }
+  for (let after: QueueOffset | undefined; ;) {
+    const query = { ...options, states: ['delayed'], limit: CHANGED_JOBS_MAX, after } as const
+    const page = await listJobs(requests, groupId, query)
+    for (const jobs of groupBy(page.filter(isOld), ({ topic, partition }) => `${topic} ${partition}`).values())
+      await promote(call, jobs, tally)
+    if (page.length < CHANGED_JOBS_MAX) return tally.count
+    const last = page.at(-1)!
+    after = isOld(last) ? last : { ...last, offset: Number.MAX_SAFE_INTEGER - 1 }
+  }
+}
+
+/** Promotes jobs of one partition. A leader holds only so many promoted jobs, so this waits for as long as workers make room. */
+async function promote(
+  { requests, groupId, attempted, options }: QueueCall,
+  jobs: readonly QueueOffset[],
+  tally: { count: number },
+): Promise<void> {
+  const { clock } = requests.cluster.ports
+  const { topic, partition } = jobs[0]!
+  let offsets = jobs.map(({ offset }) => offset)
+  for (let progressMs = clock.monotonicMs(); ;) {
+    const failure = await callLeader(requests, { topic, partition }, attempted, options, async (link, timeoutMs) => {
+      const request = { groupId, topicName: topic, partition, action: JOB_ACTIONS.move, dueMs: 0, offsets }
+      const response = await link.request('ChangeJobs', request, { signal: options.signal, timeoutMs })
+      const results = offsets.map((_, index) => response.results[index] ?? response)
+      const hasFailed = ({ errorCode: code }: { errorCode: number }): boolean => code !== 0 && !NOT_DELAYED.includes(code)
+      tally.count += results.filter((result) => result.errorCode === 0).length
+      offsets = offsets.filter((_, index) => hasFailed(results[index]!))
+      if (offsets.length < results.length) progressMs = clock.monotonicMs()
+      const first = results.find(hasFailed)
+      if (first === undefined) return null
+      const context = `${attempted} after promoting ${tally.count}`
+      const error = brokerError(context, first.errorCode, first.errorMessage, { topic, partition })
+      if (error.code !== 'POLICY_VIOLATION') throw error
+      return { error }
+    })
+    if (failure === null) return
+    if (clock.monotonicMs() - progressMs > requests.timeoutMs(options)) throw failure.error
+    await pause(clock, POLL_MS, attempted, options.signal)
+  }
+}
+
+/** Partitions are counted one by one, so a count of 0 holds only if no job was added while it was taken. */
+export async function untilIdle(call: QueueCall, awaitsDelayed: boolean): Promise<void> {
+  const { requests, attempted, options } = call
+  const { clock } = requests.cluster.ports
+  const timeoutMs = requests.timeoutMs(options)
+  const deadlineMs = clock.monotonicMs() + timeoutMs
+  for (let before: string | null = null; ;) {
+    const queue = await describe(call)
+    const left = queue.depth === null ? null : queue.depth - (awaitsDelayed ? 0 : (queue.delayed ?? 0))
+    const ends = left === 0 ? JSON.stringify(await endsOf(call, queue)) : null
+    if (ends !== null && ends === before) return
+    before = ends
+    if (clock.monotonicMs() > deadlineMs) {
+      const cause = `after ${timeoutMs} ms, it has ${queue.depth ?? 'an unknown number of'} unfinished jobs, of which ${queue.delayed ?? 0} are delayed, and ${queue.members.length} workers`
+      throw new ClientError('CLIENT_TIMED_OUT', `${attempted}: ${cause}. Run a worker, or raise timeoutMs`, {
+        retriable: true,
+      })
+    }
+    if (ends === null) await pause(clock, POLL_MS, attempted, options.signal)
+  }
+}
+
+/** Kafka has no AlterQueue, so there the settings that it knows are stored as configs. */
+export async function configure(call: QueueCall, given: NewQueue): Promise<object> {
+  const { requests, groupId, options } = call
+  return createQueue(requests, groupId, given, options, 'store').catch(async (error: unknown) => {
+    if (!(error instanceof UnsupportedQueueError) || error.isMillrace || error.code !== 'INVALID_CONFIG') throw error
+    const stored = await describeSettings(requests, groupId, options)
+    const known = SETTING_NAMES.filter((name) => name in stored)
+    const ofGroup = groupConfigsOf(Object.fromEntries(known.map((name) => [name, given[name]])))
+    const changes: ConfigChange[] = [
+      { type: 'group', name: groupId, set: ofGroup },
+      { type: 'topic', name: given.topic ?? groupId, set: given.topicConfigs ?? {} },
+    ]
+    const wanted = changes.filter(({ set }) => Object.keys(set).length > 0)
+    if (wanted.length > 0) await alterConfigs(requests, wanted, options)
+    warnOfUnsupported({ ...call, given }, stored)
+    return stored
+  })
+}
+
+function describe({ requests, groupId, options }: QueueCall): Promise<QueueDescription> {
+  return describeQueue(requests, new GroupCoordinator(requests.cluster, groupId), options, true)
+}
+
+async function endsOf({ requests, options }: QueueCall, { partitions }: QueueDescription): Promise<QueueOffset[]> {
+  const queries = partitions.map(({ topic, partition }) => ({ topic, partition, at: 'latest' as const }))
+  const ends = queries.length === 0 ? [] : await listOffsets(requests, queries, options)
+  return ends.map(({ topic, partition, offset }) => ({ topic, partition, offset: offset ?? 0 }))
+}

@@ -1,0 +1,135 @@
+/** Sends the ticks of a queue's stored schedules, beside a worker. A watch of their keys tells when each is due. */
+import { fromBase64 } from '../../base/base64.ts'
+import { sleep } from '../../base/wait.ts'
+import { KEY_RESOURCE_PREFIX } from '../../protocol/key-limits.ts'
+import { parseScheduleState, scheduleKey, scheduleScopeOf, type StoredPart } from '../../queue-model/schedule-keys.ts'
+import { checkPermissions } from '../admin/admin-permissions.ts'
+import type { AdminRequests } from '../admin/admin-requests.ts'
+import { topicOfPriority, type QueueLayout } from '../jobs/queue-layout.ts'
+import type { QueueNames } from '../jobs/queue-names.ts'
+import type { KeyEntry } from '../keys/key-types.ts'
+import type { Keys } from '../keys/keys.ts'
+import { NAMING, nameBytesOf, type NamedWriteOptions } from '../producer/job-options.ts'
+import type { Delivery } from '../producer/producer-options.ts'
+import type { Producer } from '../producer/producer.ts'
+import { startingTrace } from '../producer/send-tracing.ts'
+import { TimeSlice } from '../time-slice.ts'
+import { ticksOf, type CronCache } from './cron-ticks.ts'
+import { Scheduler, SEND_TIMEOUT_MS, type Reading } from './scheduler.ts'
+
+/** How often a worker without the rights checks them again. It is also the longest pause after a failure. */
+const RECHECK_MS = 10_000
+const RETRY_MS = 500
+
+export interface QueueParts {
+  readonly requests: AdminRequests
+  readonly keys: Keys
+  readonly layout: QueueLayout
+  readonly names: QueueNames
+}
+
+export class StoredSchedules {
+  readonly #parts: QueueParts
+  readonly #prefix: string
+  readonly #scheduler: Scheduler
+  readonly #crons: CronCache = new Map()
+
+  constructor(parts: QueueParts) {
+    this.#parts = parts
+    this.#prefix = scheduleKey(scheduleScopeOf(parts.layout.groupId), '')
+    this.#scheduler = new Scheduler(parts.requests.cluster, parts.keys, {
+      pollMs: Infinity,
+      read: async (name, signal) => this.#readingOf(await parts.keys.get(this.#prefix + name, { signal })),
+    })
+  }
+
+  /** Runs until the signal aborts. Never rejects. */
+  async run(signal: AbortSignal): Promise<void> {
+    const { cluster } = this.#parts.requests
+    const { clock } = cluster.ports
+    for (let failureCount = 0; !signal.aborted && !cluster.isClosed;) {
+      let waitMs = RECHECK_MS
+      try {
+        if (await this.#maySend(signal)) await this.#follow(signal, () => (failureCount = 0))
+      } catch {
+        // The worker reports an outage, and listings report a schedule that stays overdue.
+        waitMs = Math.min(RETRY_MS * 2 ** failureCount++, RECHECK_MS)
+      }
+      await sleep(clock, waitMs, signal)
+    }
+    await this.#scheduler.close()
+  }
+
+  /** A worker that could send a tick but not store its time would repeat it after each restart. */
+  async #maySend(signal: AbortSignal): Promise<boolean> {
+    const keys = { resourceType: 'TOPIC', resourceName: KEY_RESOURCE_PREFIX + this.#prefix } as const
+    const rights = [
+      { ...keys, operation: 'READ' },
+      { ...keys, operation: 'WRITE' },
+      { resourceType: 'TOPIC', resourceName: this.#parts.layout.topic, operation: 'WRITE' },
+    ] as const
+    return !(await checkPermissions(this.#parts.requests, rights, { signal })).includes(false)
+  }
+
+  /** A schedule that was removed between two watches is forgotten when it is next due. */
+  async #follow(signal: AbortSignal, onListed: () => void): Promise<void> {
+    const { keys, requests } = this.#parts
+    const { revision, entries } = await keys.list(this.#prefix, { signal })
+    onListed()
+    const slice = new TimeSlice(requests.cluster.ports.clock)
+    for (const entry of entries) {
+      if (slice.isOver()) await slice.pause()
+      this.#plan(entry.key, entry)
+    }
+    for await (const { changes } of keys.watch(this.#prefix, { afterRevision: revision, signal }))
+      for (const { key, entry } of changes) this.#plan(key, entry)
+  }
+
+  #plan(key: string, entry: KeyEntry<Uint8Array> | null): void {
+    const name = key.slice(this.#prefix.length)
+    try {
+      const reading = this.#readingOf(entry)
+      this.#scheduler.plan(name, reading?.ticks.after(reading.state.timeMs) ?? Infinity)
+    } catch (error) {
+      this.#scheduler.report(name, error)
+    }
+  }
+
+  #readingOf(entry: KeyEntry<Uint8Array> | null): Reading | null {
+    const state = entry && parseScheduleState(entry.value)
+    const stored = state?.stored
+    if (stored === undefined) return null
+    const { key, revision } = entry!
+    const ticks = ticksOf(stored.definition, stored.startMs, this.#crons)
+    const send: Reading['send'] = (producer, id) =>
+      this.#send(producer, key.slice(this.#prefix.length), stored, id).catch((error: unknown) => {
+        // Partitions may have been added, which moves names and keys.
+        void this.#parts.requests.refresh({}).catch(() => undefined)
+        throw error
+      })
+    return { key, revision, state: state!, ticks, missed: stored.definition.missed, send }
+  }
+
+  async #send(producer: Producer, name: string, { definition, value }: StoredPart, id: string): Promise<Delivery> {
+    const { requests, names } = this.#parts
+    const { priority, key = name, overlap, hasValue } = definition
+    // The priority may be newer than this worker.
+    const layout = { ...this.#parts.layout, priorities: [...this.#parts.layout.priorities, priority] }
+    const headers = definition.headers.map(([header, text]) => [header, text === null ? null : fromBase64(text)] as const)
+    const send = (topic: string, options: NamedWriteOptions): Promise<Delivery> =>
+      producer.send(startingTrace({ topic, key, value: hasValue ? value : null, headers }), options)
+    if (overlap === 'allow') return send(topicOfPriority(layout, priority), { id })
+    const naming = { name: nameBytesOf(name), isReplacement: false, checksCount: true }
+    const call = { requests, attempted: 'Cannot add a job', options: { timeoutMs: SEND_TIMEOUT_MS }, layout }
+    const added = await names.add(
+      { ...call, priority, name, bytes: naming.name },
+      {
+        isReplacement: false,
+        limit: (work) => work,
+        send: (topic, assumesOnePriority) =>
+          send(topic, { id, [NAMING]: { ...naming, onePriorityQueue: assumesOnePriority ? layout.groupId : '' } }),
+      },
+    )
+    return added.delivery
+  }
+}
