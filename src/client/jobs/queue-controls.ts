@@ -13,6 +13,7 @@ import { createQueue, UnsupportedQueueError, type QueueCall } from '../admin/alt
 import type { ConfigChange } from '../admin/admin-types.ts'
 import { callLeader } from '../admin/leader-call.ts'
 import { brokerError, ClientError } from '../client-error.ts'
+import type { BrokerLink } from '../cluster/broker-link.ts'
 import { GroupCoordinator } from '../cluster/group-coordinator.ts'
 import { groupConfigsOf, SETTING_NAMES } from '../queue-settings.ts'
 import { warnOfUnsupported } from './queue-setup.ts'
@@ -21,12 +22,17 @@ const POLL_MS = 50
 /** The errors of a job that has started or ended. */
 const NOT_DELAYED: readonly number[] = [errorCode('OFFSET_OUT_OF_RANGE'), errorCode('INVALID_RECORD_STATE')]
 
+interface Tally {
+  count: number
+  perRequest: number
+}
+
 /** Makes one pass over the delayed jobs, up to the end offsets at its start, so it ends even while jobs keep failing or arriving. */
 export async function promoteAll(call: QueueCall): Promise<number> {
   const { requests, groupId, options } = call
   const ends = await endsOf(call, await describe(call))
   const isOld = (job: QueueOffset): boolean => ends.some((end) => byPlace(end, job) === 0 && job.offset < end.offset)
-  const tally = { count: 0 }
+  const tally: Tally = { count: 0, perRequest: CHANGED_JOBS_MAX }
   for (let after: QueueOffset | undefined; ;) {
     const query = { ...options, states: ['delayed'], limit: CHANGED_JOBS_MAX, after } as const
     const page = await listJobs(requests, groupId, query)
@@ -42,29 +48,36 @@ export async function promoteAll(call: QueueCall): Promise<number> {
 async function promote(
   { requests, groupId, attempted, options }: QueueCall,
   jobs: readonly QueueOffset[],
-  tally: { count: number },
+  tally: Tally,
 ): Promise<void> {
   const { clock } = requests.cluster.ports
   const { topic, partition } = jobs[0]!
-  let offsets = jobs.map(({ offset }) => offset)
-  for (let progressMs = clock.monotonicMs(); ;) {
-    const failure = await callLeader(requests, { topic, partition }, attempted, options, async (link, timeoutMs) => {
-      const request = { groupId, topicName: topic, partition, action: JOB_ACTIONS.move, dueMs: 0, offsets }
-      const response = await link.request('ChangeJobs', request, { signal: options.signal, timeoutMs })
-      const results = offsets.map((_, index) => response.results[index] ?? response)
-      const hasFailed = ({ errorCode: code }: { errorCode: number }): boolean => code !== 0 && !NOT_DELAYED.includes(code)
-      tally.count += results.filter((result) => result.errorCode === 0).length
-      offsets = offsets.filter((_, index) => hasFailed(results[index]!))
-      if (offsets.length < results.length) progressMs = clock.monotonicMs()
-      const first = results.find(hasFailed)
-      if (first === undefined) return null
-      const context = `${attempted} after promoting ${tally.count}`
-      const error = brokerError(context, first.errorCode, first.errorMessage, { topic, partition })
-      if (error.code !== 'POLICY_VIOLATION') throw error
-      return { error }
-    })
-    if (failure === null) return
-    if (clock.monotonicMs() - progressMs > requests.timeoutMs(options)) throw failure.error
+  let left = jobs.map(({ offset }) => offset)
+  const send = async (link: BrokerLink, timeoutMs: number): Promise<{ refusal?: ClientError }> => {
+    const offsets = left.slice(0, tally.perRequest)
+    const request = { groupId, topicName: topic, partition, action: JOB_ACTIONS.move, dueMs: 0, offsets }
+    const response = await link.request('ChangeJobs', request, { signal: options.signal, timeoutMs })
+    // A broker of 0.8.0 moves one job at a time.
+    if (response.errorCode === errorCode('INVALID_REQUEST') && offsets.length > 1) {
+      tally.perRequest = 1
+      return {}
+    }
+    const results = offsets.map((offset, index) => ({ ...(response.results[index] ?? response), offset }))
+    const failed = results.filter((result) => result.errorCode !== 0 && !NOT_DELAYED.includes(result.errorCode))
+    tally.count += results.filter((result) => result.errorCode === 0).length
+    left = [...failed.map(({ offset }) => offset), ...left.slice(offsets.length)]
+    if (failed[0] === undefined) return {}
+    const context = `${attempted} after promoting ${tally.count}`
+    const refusal = brokerError(context, failed[0].errorCode, failed[0].errorMessage, { topic, partition })
+    if (refusal.code !== 'POLICY_VIOLATION') throw refusal
+    return { refusal }
+  }
+  for (let progressMs = clock.monotonicMs(); left.length > 0;) {
+    const before = left.length
+    const { refusal } = await callLeader(requests, { topic, partition }, attempted, options, send)
+    if (left.length < before) progressMs = clock.monotonicMs()
+    if (refusal === undefined) continue
+    if (clock.monotonicMs() - progressMs > requests.timeoutMs(options)) throw refusal
     await pause(clock, POLL_MS, attempted, options.signal)
   }
 }

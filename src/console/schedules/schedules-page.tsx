@@ -20,6 +20,13 @@ const NEEDS = [onTopic('WRITE')]
 const COLUMNS: readonly Column<ScheduleDescription>[] = [
   nameColumn('Schedule', ({ name }) => name),
   nameColumn('Topic', ({ topic }) => topic, 'topics'),
+  {
+    title: 'Last tick',
+    width: 'minmax(250px, 2fr)',
+    cell: ({ lastTickMs, createdMs }) =>
+      createdMs === null ? formatTime(lastTickMs) : `None since ${formatTime(createdMs)}`,
+    sortBy: ({ lastTickMs }) => lastTickMs ?? 0,
+  },
   { title: 'Definition', width: 'minmax(240px, 3fr)', cell: (schedule) => <Definition {...schedule} /> },
   {
     title: 'Next tick',
@@ -31,13 +38,6 @@ const COLUMNS: readonly Column<ScheduleDescription>[] = [
       </span>
     ),
     sortBy: ({ nextTickMs }) => nextTickMs ?? Infinity,
-  },
-  {
-    title: 'Last tick',
-    width: 'minmax(250px, 2fr)',
-    cell: ({ lastTickMs, createdMs }) =>
-      createdMs === null ? formatTime(lastTickMs) : `None since ${formatTime(createdMs)}`,
-    sortBy: ({ lastTickMs }) => lastTickMs ?? 0,
   },
   {
     title: '',

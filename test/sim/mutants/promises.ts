@@ -17,6 +17,7 @@ export const INVARIANTS: readonly string[] = [
   'W1',
   ...numbered('J', 1, 21), // docs/development/jobs-design.md
   ...numbered('HG', 1, 3),
+  ...numbered('J', 30, 32),
   ...numbered('A', 1, 6),
   ...numbered('B', 1, 8),
   ...numbered('CP', 1, 3),

@@ -17,6 +17,7 @@ import { GROUP_BUGS } from './groups.ts'
 import { GROUP_RUN_BUGS } from './group-run.ts'
 import { KEY_BUGS } from './keys.ts'
 import { JOB_TOPIC_BUGS } from './job-topics.ts'
+import { SCHEDULE_BUGS } from './schedules.ts'
 import { KEY_CONDITION_BUGS } from './key-conditions.ts'
 import { LOG_CONTENT_BUGS } from './log-content.ts'
 import { LOG_BUGS } from './log.ts'
@@ -77,6 +78,7 @@ export const PLANTED_BUGS: readonly PlantedBug[] = [
   ...KEY_BUGS,
   ...KEY_CONDITION_BUGS,
   ...JOB_TOPIC_BUGS,
+  ...SCHEDULE_BUGS,
   ...NAMED_JOB_BUGS,
   ...SCHEMA_BUGS,
   ...CLIENT_BUGS,
