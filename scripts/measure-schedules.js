@@ -14,7 +14,8 @@ const jobs = client.jobs(`measure-schedules-${process.pid}`)
 async function setAll(cronOf) {
   for (let first = 0; first < count; first += 500) {
     const ids = Array.from({ length: Math.min(500, count - first) }, (_, index) => first + index)
-    const set = (id) => jobs.setSchedule(`tenant-${id}`, { cron: cronOf(id), timeZone: 'Etc/UTC', overlap }, { id })
+    const set = (id) =>
+      jobs.setSchedule(`tenant-${id}`, { cron: cronOf(id), timeZone: 'Etc/UTC', overlap }, { id })
     await Promise.all(ids.map(set))
   }
 }

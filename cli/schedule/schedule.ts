@@ -29,7 +29,12 @@ const STORED_COLUMNS: readonly Column<ScheduleDescription>[] = [
   { name: 'overlap', title: 'OVERLAP', value: ({ overlap }) => overlap ?? null },
   { name: 'nextTickMs', title: 'NEXT TICK', value: ({ nextTickMs }) => nextTickMs ?? null, unit: 'time' },
   { name: 'missed', title: 'MISSED', value: ({ missed }) => missed ?? null, isDetail: true },
-  { name: 'priority', title: 'PRIORITY', value: ({ jobOptions }) => jobOptions?.priority ?? null, isDetail: true },
+  {
+    name: 'priority',
+    title: 'PRIORITY',
+    value: ({ jobOptions }) => jobOptions?.priority ?? null,
+    isDetail: true,
+  },
   { name: 'value', title: 'VALUE', value: ({ value }) => text.deserialize(value ?? null), isDetail: true },
   { name: 'overdue', title: 'OVERDUE', value: ({ overdue }) => overdue ?? null, isDetail: true },
 ]
@@ -46,7 +51,7 @@ function listCommand(context: Context): Command {
     .summary('list schedules with their ticks')
     .description(
       'List the schedules, whether or not an instance runs them. One that has had no tick shows when it was CREATED. ' +
- 'A stored schedule also shows its definition and its NEXT TICK, and its queue as TOPIC.',
+        'A stored schedule also shows its definition and its NEXT TICK, and its queue as TOPIC.',
     )
     .argument('[topic]', 'only those that send to this topic, or are stored in this queue')
   addOutputOption(command)

@@ -162,7 +162,7 @@ export class Client {
 
   /** Lists the schedules that have been started or stored and not removed, whether or not an instance runs. @throws {ClientError} */
   async listSchedules(options: ListSchedulesOptions = {}): Promise<ScheduleDescription[]> {
-    return (await loadModule(() => import('./schedule/schedule-admin.ts'))).listSchedules(
+    return (await loadModule(() => import('./jobs/schedule-admin.ts'))).listSchedules(
       this.keys(),
       options,
       this.#cluster.ports.clock.wallTimeMs(),
@@ -178,7 +178,7 @@ export class Client {
    * @throws {ClientError} `CLIENT_BAD_ARGUMENT`, `TOPIC_AUTHORIZATION_FAILED` and others.
    */
   async removeSchedule(topic: string, name: string, options: KeyCallOptions = {}): Promise<boolean> {
-    return (await loadModule(() => import('./schedule/schedule-admin.ts'))).removeSchedule(
+    return (await loadModule(() => import('./jobs/schedule-admin.ts'))).removeSchedule(
       this.keys(),
       topic,
       name,

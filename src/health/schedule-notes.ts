@@ -12,14 +12,21 @@ export function findOverdueSchedules(
   schedules: readonly ScheduleDescription[],
 ): Omit<Finding, 'status' | 'name'>[] {
   const late = schedules.filter(({ overdue }) => overdue !== undefined)
-  return Array.from(groupBy(late, ({ topic }) => topic), ([queue, some]) => {
-    const names = some.slice(0, NAMED_MAX).map(({ name }) => name)
-    const more = some.length > NAMED_MAX ? ` and ${humanCount(some.length - NAMED_MAX)} more` : ''
-    const remove = millraceCommand('schedule remove', nameOrPlaceholder(queue), nameOrPlaceholder(names[0]!))
-    return {
-      message: `Queue ${queue} has overdue schedules: ${names.join(', ')}${more}`,
-      advice: `${some[0]!.overdue!}. If it is no longer wanted, run \`${remove}\``,
-      partitions: [],
-    }
-  })
+  return Array.from(
+    groupBy(late, ({ topic }) => topic),
+    ([queue, some]) => {
+      const names = some.slice(0, NAMED_MAX).map(({ name }) => name)
+      const more = some.length > NAMED_MAX ? ` and ${humanCount(some.length - NAMED_MAX)} more` : ''
+      const remove = millraceCommand(
+        'schedule remove',
+        nameOrPlaceholder(queue),
+        nameOrPlaceholder(names[0]!),
+      )
+      return {
+        message: `Queue ${queue} has overdue schedules: ${names.join(', ')}${more}`,
+        advice: `${some[0]!.overdue!}. If it is no longer wanted, run \`${remove}\``,
+        partitions: [],
+      }
+    },
+  )
 }

@@ -73,9 +73,14 @@ export async function destroyQueue(call: Call, assumedTopic = call.groupId): Pro
   const scope = scheduleScopeOf(groupId)
   if (isMillrace && !schedules.some(({ topic }) => topic === scope)) {
     const listed = (await unlessDenied(client.listSchedules({ ...options, topic: scope }))) ?? []
-    pushAll(schedules, listed.filter(({ overlap }) => overlap !== undefined))
+    pushAll(
+      schedules,
+      listed.filter(({ overlap }) => overlap !== undefined),
+    )
   }
-  await mapConcurrently(schedules, REMOVALS_AT_ONCE, ({ topic, name }) => client.removeSchedule(topic, name, options))
+  await mapConcurrently(schedules, REMOVALS_AT_ONCE, ({ topic, name }) =>
+    client.removeSchedule(topic, name, options),
+  )
   const done = await (isMillrace ? destroy([...users.keys()], false) : destroyOnKafka(call, assumedTopic))
   if (hasProgress) await deleteProgress(call, isMillrace)
 

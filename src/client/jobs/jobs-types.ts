@@ -3,6 +3,7 @@ import type { DeadLetter, JobState, NewQueue } from '../admin/admin-queue-types.
 import type { AdminOptions } from '../admin/admin-types.ts'
 import type { Delivery, HeadersInput } from '../producer/producer-options.ts'
 import type { QueueOutcome, QueueRecord, QueueRunOptions } from '../queue/queue-options.ts'
+import type { ScheduleDescription, StoredScheduleDetails } from '../schedule/schedule-types.ts'
 import type { Deserializer, Serializer } from '../serde.ts'
 
 /**
@@ -61,6 +62,10 @@ export interface AddJobOptions {
 
 /** The options of the job that a schedule adds at each tick. Its `key` defaults to the schedule's name, and with `setSchedule` needs `overlap: 'allow'`. */
 export type ScheduledJobOptions = Omit<AddJobOptions, 'name' | 'ifExists' | 'id' | 'notBefore' | 'signal'>
+
+/** A stored schedule, from `Jobs.listSchedules`. */
+export interface StoredSchedule<V = unknown>
+  extends StoredScheduleDetails, JobValue<V>, Pick<ScheduleDescription, 'name' | 'lastTickMs'> {}
 
 /** A job that is stored. With `duplicate`, it is the earlier job that has the name or the ID. */
 export interface AddedJob<R = unknown> extends Delivery {
@@ -129,7 +134,10 @@ export interface ListedJob<V = unknown>
 
 /** A job that has failed for good, from `Jobs.deadLetters`. Its `partition` and `offset` are those in the dead-letter topic. */
 export interface FailedJob<V = unknown>
-  extends JobValue<V>, Omit<DeadLetter, 'key' | 'value' | 'name'>, Pick<ListedJob, 'name' | 'key' | 'priority'> {}
+  extends
+    JobValue<V>,
+    Omit<DeadLetter, 'key' | 'value' | 'name'>,
+    Pick<ListedJob, 'name' | 'key' | 'priority'> {}
 
 /** Options of `Jobs.drain`. */
 export interface DrainOptions extends AdminOptions {

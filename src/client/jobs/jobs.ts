@@ -41,8 +41,13 @@ import type { Queue } from '../queue/queue.ts'
 import { checkConcurrency, type ConcurrencyControl, type QueueOptions } from '../queue/queue-options.ts'
 import { groupConfigsOf, SETTING_NAMES } from '../queue-settings.ts'
 import { SCHEDULE_OPTIONS } from '../schedule/copy-job.ts'
-import type { Schedule, ScheduledRecord, ScheduleOptions, StoredSchedule, StoredScheduleOptions } from '../schedule/schedule-types.ts'
-import type { ScheduledJob } from '../schedule/set-schedule.ts'
+import type {
+  Schedule,
+  ScheduledRecord,
+  ScheduleOptions,
+  StoredScheduleOptions,
+} from '../schedule/schedule-types.ts'
+import type { ScheduledJob } from './set-schedule.ts'
 import { json, type Payload } from '../serde.ts'
 import type { ScheduleAdmin } from './destroy-queue.ts'
 import { attemptHeaders, isAttemptHeader } from './job-attempts.ts'
@@ -63,6 +68,7 @@ import type {
   ListedJob,
   NamedJobOptions,
   ScheduledJobOptions,
+  StoredSchedule,
 } from './jobs-types.ts'
 import type { NamedCall } from './named-jobs.ts'
 import type { QueueNames } from './queue-names.ts'
@@ -305,7 +311,9 @@ export class Jobs<V = unknown, R = unknown> {
    * @returns False if no delayed job has the name.
    */
   promote(name: string, options: NamedJobOptions = {}): Promise<boolean> {
-    return this.#withName('promote', name, options, NAMED_JOB_OPTIONS, (call, { names }) => names.promote(call))
+    return this.#withName('promote', name, options, NAMED_JOB_OPTIONS, (call, { names }) =>
+      names.promote(call),
+    )
   }
 
   /**
@@ -327,10 +335,15 @@ export class Jobs<V = unknown, R = unknown> {
    */
   untilIdle(options: IdleOptions = {}): Promise<void> {
     const adds = [...this.#adds]
-    return this.#withQueue('await the jobs of', options, DELAYED_OPTIONS, async ({ delayed = true, ...own }, call) => {
-      await this.#waitFor(Promise.allSettled(adds), call.attempted, own)
-      return (await loadControls()).untilIdle({ ...call, options: own }, flag('delayed', delayed))
-    })
+    return this.#withQueue(
+      'await the jobs of',
+      options,
+      DELAYED_OPTIONS,
+      async ({ delayed = true, ...own }, call) => {
+        await this.#waitFor(Promise.allSettled(adds), call.attempted, own)
+        return (await loadControls()).untilIdle({ ...call, options: own }, flag('delayed', delayed))
+      },
+    )
   }
 
   /** Whether the queue is paused. It needs DESCRIBE_CONFIGS on the group. */
@@ -433,7 +446,7 @@ export class Jobs<V = unknown, R = unknown> {
           'CLIENT_UNSUPPORTED_BY_BROKER',
           `Cannot set schedule ${show(name)}: the broker is Apache Kafka or another product without a key store. Use a Millrace cluster`,
         )
-      const { setSchedule } = await loadModule(() => import('../schedule/set-schedule.ts'))
+      const { setSchedule } = await loadModule(() => import('./set-schedule.ts'))
       const { cluster, client } = this.#host
       const call = { cluster, keys: client.keys(), admin: client.admin(), groupId: this.name }
       await setSchedule(call, name, own, scheduled)
@@ -456,7 +469,7 @@ export class Jobs<V = unknown, R = unknown> {
    */
   removeSchedule(name: string, options: AdminOptions = {}): Promise<boolean> {
     return this.#withQueue('remove a schedule of', options, CALL_OPTIONS, async (own) => {
-      const { removeFromQueue } = await loadModule(() => import('../schedule/schedule-admin.ts'))
+      const { removeFromQueue } = await loadModule(() => import('./schedule-admin.ts'))
       return removeFromQueue(this.#host.client.keys(), (await this.#prepare()).layout, name, own)
     })
   }
@@ -469,7 +482,11 @@ export class Jobs<V = unknown, R = unknown> {
     return this.#call(async () => {
       checkOptions('the options of configure', options, CALL_OPTIONS)
       const own = copyOptions(options, CALL_OPTIONS)
-      const call = { requests: this.#requests, groupId: this.name, attempted: `Cannot configure queue '${this.name}'` }
+      const call = {
+        requests: this.#requests,
+        groupId: this.name,
+        attempted: `Cannot configure queue '${this.name}'`,
+      }
       const { configure } = await loadControls()
       const storing = this.#destroyed.then(() => configure({ ...call, options: own }, this.#settings))
       await this.#waitFor(storing, call.attempted, own)
@@ -524,6 +541,8 @@ export class Jobs<V = unknown, R = unknown> {
       const prepare = (): Promise<WorkerLayout> =>
         this.#prepareWorker((setup) => {
           ticking ??= this.#sendTicks(setup, [ended.signal, worker.stopping, ownOptions.signal])
+          // A failure is thrown when the worker has ended.
+          ticking.catch(() => undefined)
         })
       try {
         await runJobs({ ...worker, prepare }, handler, ownOptions)
@@ -562,13 +581,21 @@ export class Jobs<V = unknown, R = unknown> {
   }
 
   /** Sends the ticks of the stored schedules, until one of the signals aborts. */
-  async #sendTicks({ layout, names, isMillrace }: Prepared, signals: readonly (AbortSignal | undefined)[]): Promise<void> {
+  async #sendTicks(
+    { layout, names, isMillrace }: Prepared,
+    signals: readonly (AbortSignal | undefined)[],
+  ): Promise<void> {
     if (!isMillrace) return
-    const { StoredSchedules } = await loadModule(() => import('../schedule/stored-schedules.ts'))
+    const { StoredSchedules } = await loadModule(() => import('./stored-schedules.ts'))
     if (signals.some((signal) => signal?.aborted)) return
     const stop = new AbortController()
     const listeners = signals.map((signal) => onAbort(signal, () => stop.abort()))
-    await new StoredSchedules({ requests: this.#requests, keys: this.#host.client.keys(), layout, names }).run(stop.signal)
+    await new StoredSchedules({
+      requests: this.#requests,
+      keys: this.#host.client.keys(),
+      layout,
+      names,
+    }).run(stop.signal)
     for (const forget of listeners) forget()
   }
 

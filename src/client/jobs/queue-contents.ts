@@ -7,17 +7,22 @@ import { abortable } from '../abortable-waits.ts'
 import { listDeadLetters, read } from '../admin/admin-dead-letters.ts'
 import { listJobs } from '../admin/admin-jobs.ts'
 import { checkPermissions } from '../admin/admin-permissions.ts'
-import type { DeadLetterOptions, ListJobsOptions, QueueDescription, QueueOffset } from '../admin/admin-queue-types.ts'
+import type {
+  DeadLetterOptions,
+  ListJobsOptions,
+  QueueDescription,
+  QueueOffset,
+} from '../admin/admin-queue-types.ts'
 import { describeQueue } from '../admin/admin-queues.ts'
 import type { AdminRequests } from '../admin/admin-requests.ts'
 import type { AdminOptions } from '../admin/admin-types.ts'
 import { ClientError, toError } from '../client-error.ts'
 import type { ConsumerRecord } from '../consumer/consumer-options.ts'
 import { DeserializerPending } from '../deserializer-pending.ts'
-import type { ScheduleDescription, StoredSchedule } from '../schedule/schedule-types.ts'
+import type { ScheduleDescription } from '../schedule/schedule-types.ts'
 import { text, type Deserializer } from '../serde.ts'
 import type { Lookup } from './job-lookups.ts'
-import type { FailedJob, JobsCounts, JobStatus, JobValue, ListedJob } from './jobs-types.ts'
+import type { FailedJob, JobsCounts, JobStatus, JobValue, ListedJob, StoredSchedule } from './jobs-types.ts'
 import { isUnfinished } from './queue-layout.ts'
 import { GroupCoordinator } from '../cluster/group-coordinator.ts'
 

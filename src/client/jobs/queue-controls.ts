@@ -31,12 +31,16 @@ interface Tally {
 export async function promoteAll(call: QueueCall): Promise<number> {
   const { requests, groupId, options } = call
   const ends = await endsOf(call, await describe(call))
-  const isOld = (job: QueueOffset): boolean => ends.some((end) => byPlace(end, job) === 0 && job.offset < end.offset)
+  const isOld = (job: QueueOffset): boolean =>
+    ends.some((end) => byPlace(end, job) === 0 && job.offset < end.offset)
   const tally: Tally = { count: 0, perRequest: CHANGED_JOBS_MAX }
   for (let after: QueueOffset | undefined; ;) {
     const query = { ...options, states: ['delayed'], limit: CHANGED_JOBS_MAX, after } as const
     const page = await listJobs(requests, groupId, query)
-    for (const jobs of groupBy(page.filter(isOld), ({ topic, partition }) => `${topic} ${partition}`).values())
+    for (const jobs of groupBy(
+      page.filter(isOld),
+      ({ topic, partition }) => `${topic} ${partition}`,
+    ).values())
       await promote(call, jobs, tally)
     if (page.length < CHANGED_JOBS_MAX) return tally.count
     const last = page.at(-1)!
@@ -63,7 +67,9 @@ async function promote(
       return {}
     }
     const results = offsets.map((offset, index) => ({ ...(response.results[index] ?? response), offset }))
-    const failed = results.filter((result) => result.errorCode !== 0 && !NOT_DELAYED.includes(result.errorCode))
+    const failed = results.filter(
+      (result) => result.errorCode !== 0 && !NOT_DELAYED.includes(result.errorCode),
+    )
     tally.count += results.filter((result) => result.errorCode === 0).length
     left = [...failed.map(({ offset }) => offset), ...left.slice(offsets.length)]
     if (failed[0] === undefined) return {}
@@ -108,7 +114,8 @@ export async function untilIdle(call: QueueCall, awaitsDelayed: boolean): Promis
 export async function configure(call: QueueCall, given: NewQueue): Promise<object> {
   const { requests, groupId, options } = call
   return createQueue(requests, groupId, given, options, 'store').catch(async (error: unknown) => {
-    if (!(error instanceof UnsupportedQueueError) || error.isMillrace || error.code !== 'INVALID_CONFIG') throw error
+    if (!(error instanceof UnsupportedQueueError) || error.isMillrace || error.code !== 'INVALID_CONFIG')
+      throw error
     const stored = await describeSettings(requests, groupId, options)
     const known = SETTING_NAMES.filter((name) => name in stored)
     const ofGroup = groupConfigsOf(Object.fromEntries(known.map((name) => [name, given[name]])))
@@ -127,7 +134,10 @@ function describe({ requests, groupId, options }: QueueCall): Promise<QueueDescr
   return describeQueue(requests, new GroupCoordinator(requests.cluster, groupId), options, true)
 }
 
-async function endsOf({ requests, options }: QueueCall, { partitions }: QueueDescription): Promise<QueueOffset[]> {
+async function endsOf(
+  { requests, options }: QueueCall,
+  { partitions }: QueueDescription,
+): Promise<QueueOffset[]> {
   const queries = partitions.map(({ topic, partition }) => ({ topic, partition, at: 'latest' as const }))
   const ends = queries.length === 0 ? [] : await listOffsets(requests, queries, options)
   return ends.map(({ topic, partition, offset }) => ({ topic, partition, offset: offset ?? 0 }))

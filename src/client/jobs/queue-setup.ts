@@ -159,7 +159,10 @@ async function findReadable(
   return priorities.filter((_, index) => allowed?.[index] === true)
 }
 
-export function warnOfUnsupported({ requests, groupId, given }: SetupCall, stored?: Partial<QueueSettings>): void {
+export function warnOfUnsupported(
+  { requests, groupId, given }: SetupCall,
+  stored?: Partial<QueueSettings>,
+): void {
   const supported = stored === undefined ? KAFKA_SETTINGS : Object.keys(stored)
   for (const setting of [...SETTING_NAMES, 'deduplicationWindowMs'] as const) {
     const value = setting === 'priorities' ? (given.priorities?.length ?? 1) - 1 : given[setting]

@@ -34,7 +34,12 @@ export function traceSend<K, V, T>(
   send: (records: readonly ProducerRecord<K, V>[]) => Promise<T>,
 ): Promise<T> {
   const records = given.map((record) => (isForwarded(record) ? withHeaders(record, []) : record))
-  const message: SendTrace = { clientId, records, headers: {}, ...(traceStarts.has(given[0]!) && { startsTrace: true }) }
+  const message: SendTrace = {
+    clientId,
+    records,
+    headers: {},
+    ...(traceStarts.has(given[0]!) && { startsTrace: true }),
+  }
   return runtime.diagnostics!.send.tracePromise(() => {
     const added = Object.entries(message.headers)
     return send(added.length === 0 ? records : records.map((record) => withHeaders(record, added)))

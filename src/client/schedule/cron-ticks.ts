@@ -31,7 +31,7 @@ const FIELDS = [
   { last: 7, stepMax: 7 },
 ] as const
 
-/** The most parsed expressions in a `CronCache`, and the most ticks that each remembers. */
+/** The most parsed expressions in the cache, and the most ticks that each remembers. */
 const CACHED = { cronsMax: 1000, ticksMax: 4 }
 
 export abstract class Ticks {
@@ -62,20 +62,21 @@ class IntervalTicks extends Ticks {
   }
 
   after(timeMs: number): number {
-    return this.#startMs + (Math.floor(Math.max(0, timeMs - this.#startMs) / this.#everyMs) + 1) * this.#everyMs
+    return (
+      this.#startMs + (Math.floor(Math.max(0, timeMs - this.#startMs) / this.#everyMs) + 1) * this.#everyMs
+    )
   }
 }
 
 /** Lets schedules with the same expression share its parsing and its ticks, which take 0.1 ms each. */
-export type CronCache = Map<string, CronTicks>
+const cache = new Map<string, CronTicks>()
 
 export function ticksOf(
-  { cron, everyMs, timeZone }: ScheduleDefinition,
+  { cron, everyMs, timeZone }: Pick<ScheduleDefinition, 'cron' | 'everyMs' | 'timeZone'>,
   startMs: number,
-  cache: CronCache = new Map(),
 ): Ticks {
   if (everyMs !== undefined) return new IntervalTicks(startMs, everyMs)
-  const key = `${timeZone} ${cron}`
+  const key = JSON.stringify([timeZone, cron])
   if (cache.size > CACHED.cronsMax) cache.clear()
   if (!cache.has(key)) cache.set(key, new CronTicks(cron!, timeZone))
   return cache.get(key)!

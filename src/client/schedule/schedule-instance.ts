@@ -143,6 +143,8 @@ export class ScheduleInstance implements Schedule {
   /** Whether another schedule has taken the name. A removal that a restore has brought from another cluster may have any revision. */
   #isSuccessor({ stored, removal }: ScheduleState): boolean {
     const first = this.#first
-    return stored !== undefined || (first !== null && removal !== first.state.removal && removal > first.revision)
+    return (
+      stored !== undefined || (first !== null && removal !== first.state.removal && removal > first.revision)
+    )
   }
 }

@@ -1,5 +1,4 @@
 /** The arguments and results of the calls on schedules. */
-import type { JobValue, ScheduledJobOptions } from '../jobs/jobs-types.ts'
 import type { KeyCallOptions } from '../keys/key-types.ts'
 import type { ProducerRecord } from '../producer/producer-options.ts'
 
@@ -45,16 +44,20 @@ export interface StoredScheduleDetails {
   readonly timeZone: string
   readonly overlap: 'skip' | 'allow'
   readonly missed: 'latest' | 'skip'
-  readonly jobOptions: ScheduledJobOptions
+  /** The options of its job, in a form that `setSchedule` takes. */
+  readonly jobOptions: {
+    readonly priority: string
+    readonly key?: string
+    readonly headers?: readonly { readonly key: string; readonly value: Uint8Array | null }[]
+    readonly deliveryLimit?: number | undefined
+    readonly retryBackoffMs?: number | undefined
+    readonly retryBackoffMaxMs?: number | undefined
+  }
   /** When its next tick is or was due, in ms since the Unix epoch. Null if there is none. */
   readonly nextTickMs: number | null
   /** Present if that tick is more than 10 s late. It says what a worker needs to send it. */
   readonly overdue?: string
 }
-
-/** A stored schedule, from `Jobs.listSchedules`. */
-export interface StoredSchedule<V = unknown>
-  extends StoredScheduleDetails, JobValue<V>, Pick<ScheduleDescription, 'name' | 'lastTickMs'> {}
 
 /** A schedule as the cluster knows it. Only a stored one has a definition; that of any other is in the application that runs it. */
 export interface ScheduleDescription extends Partial<StoredScheduleDetails> {

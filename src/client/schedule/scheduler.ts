@@ -188,7 +188,9 @@ export class Scheduler {
   async #visit(entry: Entry): Promise<void> {
     let [dueMs, waitMs]: [number | null, number] = [Infinity, this.#source.pollMs]
     try {
-      dueMs = await this.#step(entry)
+      // Another instance may have sent the tick while this one waited for its turn.
+      const isDone = entry.dueMs > this.nowMs && entry.dueMs < Infinity
+      if (!isDone) dueMs = await this.#step(entry)
       entry.failureCount = 0
     } catch (error) {
       this.report(entry.name, error)
@@ -224,13 +226,19 @@ export class Scheduler {
       const delivery = await reading.send(this.#producer, `${entry.name}@${new Date(tickMs).toISOString()}`)
       if (!this.#checkClock(entry, tickMs, delivery)) {
         if (stored !== undefined && entry.passedMs === tickMs)
-          await this.#store(reading, { ...state, stored: { ...stored, passedMs: tickMs } }, ticks.after(tickMs))
+          await this.#store(
+            reading,
+            { ...state, stored: { ...stored, passedMs: tickMs } },
+            ticks.after(tickMs),
+          )
         return 0
       }
       entry.sentMs = tickMs
     }
     const nextMs = ticks.after(entry.sentMs)
-    return (await this.#store(reading, { ...state, timeMs: entry.sentMs, isStart: false }, nextMs)) ? nextMs : 0
+    return (await this.#store(reading, { ...state, timeMs: entry.sentMs, isStart: false }, nextMs))
+      ? nextMs
+      : 0
   }
 
   /** Compares a tick's time with the broker's timestamp of its job. @returns Whether the time may be stored. */

@@ -120,7 +120,9 @@ export const keySection: BackupRules<SavedKeys> = {
 
   ofTopics: {
     select(saved, scope) {
-      const keys = saved.keys.filter(({ key, value }) => isScheduleOf(scope, key, Buffer.from(value, 'base64')))
+      const keys = saved.keys.filter(({ key, value }) =>
+        isScheduleOf(scope, key, Buffer.from(value, 'base64')),
+      )
       return keys.length === 0 ? null : { ...saved, keys }
     },
     // Schedules join any key store, whose revision does not jump for them.

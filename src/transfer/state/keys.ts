@@ -8,7 +8,13 @@
 import { mapConcurrently } from '../../base/map-concurrently.ts'
 import { MIRROR_KEY_PREFIX } from '../../base/mirror-keys.ts'
 import { REVISION_MARGIN } from '../../base/revision-margin.ts'
-import { hasDefinition, isRemoved, parseScheduleKey, parseScheduleState, topicOfSchedule } from '../../queue-model/schedule-keys.ts'
+import {
+  hasDefinition,
+  isRemoved,
+  parseScheduleKey,
+  parseScheduleState,
+  topicOfSchedule,
+} from '../../queue-model/schedule-keys.ts'
 import type { Client } from '../../client/client.ts'
 import type { KeyEntry } from '../../client/keys/key-types.ts'
 import type { MirrorFinding } from '../../health/mirror-status.ts'
@@ -218,7 +224,8 @@ function findWinner(change: Change<Entry>): 'source' | 'target' | null {
 function leadOfSource({ from, to }: Change<Entry>): number {
   const [copy, original] = [from && parseScheduleState(from.value), to && parseScheduleState(to.value)]
   if (copy === null || original === null) return NaN
-  if (hasDefinition(copy, original.stored?.definition, original.stored?.value)) return original.timeMs - copy.timeMs
+  if (hasDefinition(copy, original.stored?.definition, original.stored?.value))
+    return original.timeMs - copy.timeMs
   return (original.stored?.changedMs ?? original.timeMs) - (copy.stored?.changedMs ?? copy.timeMs)
 }
 

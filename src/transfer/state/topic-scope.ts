@@ -1,5 +1,10 @@
 /** What belongs to a selection of topics: their groups, schemas, schedules and ACLs. Pure. */
-import { parseScheduleKey, scheduleKey, scheduleScopeOf, topicOfSchedule } from '../../queue-model/schedule-keys.ts'
+import {
+  parseScheduleKey,
+  scheduleKey,
+  scheduleScopeOf,
+  topicOfSchedule,
+} from '../../queue-model/schedule-keys.ts'
 import { findTopicOfSubject, SUBJECT_RESOURCE_PREFIX } from '../../base/subject-names.ts'
 import { KEY_RESOURCE_PREFIX } from '../../protocol/key-limits.ts'
 import { covers, EVERYONE, type Acl } from './acl-patterns.ts'
@@ -49,7 +54,10 @@ export function selectAcls(acls: readonly Acl[], scope: TopicScope): Acl[] {
   const applies = ({ resourceType, resourceName: name, patternType }: Acl): boolean => {
     const names = resources.get(resourceType)
     if (names === undefined || names.size === 0) return false
-    if (name.startsWith(KEY_RESOURCE_PREFIX) && scheduled.has(parseScheduleKey(name.slice(KEY_RESOURCE_PREFIX.length))?.topic ?? ''))
+    if (
+      name.startsWith(KEY_RESOURCE_PREFIX) &&
+      scheduled.has(parseScheduleKey(name.slice(KEY_RESOURCE_PREFIX.length))?.topic ?? '')
+    )
       return true
     if (patternType === 'LITERAL') return name === '*' || names.has(name)
     return [...names].some((one) => one.startsWith(name))

@@ -96,6 +96,24 @@ it.skipIf(kafkaMissing !== null)(
       app.jobs('q', { topic: 't', orderByKey: true, rateLimit: 5, paused: false, deliveryLimit: 5 })
     await open().add(1)
     await expect(open().add(1, { notBefore: Date.now() + 60_000 })).rejects.toThrow('would run at once')
+    const given = {
+      topic: 't',
+      deliveryLimit: 3,
+      from: 'beginning',
+      topicConfigs: { 'retention.ms': 7_200_000 },
+    }
+    const jobs = app.jobs('q', { ...given, orderByKey: true })
+    await jobs.configure()
+    const stored = async (type, name, key) =>
+      (await admin.describeConfigs([{ type, name }], { keys: [key] }))[0].configs[0].value
+    await expect.poll(() => stored('group', 'q', 'share.delivery.count.limit')).toBe('3')
+    await expect.poll(() => stored('topic', 't', 'retention.ms')).toBe('7200000')
+    await expect(jobs.setSchedule('s', { everyMs: 1000 }, 1)).rejects.toThrow('Use a Millrace cluster')
+    const values = []
+    void jobs.run(({ value }) => void values.push(value))
+    await expect.poll(() => values, { timeout: 60_000 }).toContain(1)
+    await jobs.untilIdle({ timeoutMs: 60_000 })
+    expect(await jobs.isPaused()).toBe(false)
     expect(warned).toEqual(['orderByKey', 'rateLimit'])
   },
 )

@@ -337,6 +337,21 @@ skipUnless(program)('the console on an open cluster', () => {
     expect(await client.listSchedules()).toEqual([])
   })
 
+  it("shows a stored schedule's definition and next tick", async () => {
+    const jobs = client.jobs('reports')
+    await jobs.setSchedule('yearly', { cron: '0 0 1 7 *', timeZone: 'Asia/Tokyo' }, MARKUP)
+    const page = await open('schedules')
+    await eventually(async () => (await rows(page, 'Schedules')).map((cells) => cells.slice(3, 5))).toEqual([
+      [
+        `0 0 1 7 * (Asia/Tokyo), overlap skip, priority normal: ${JSON.stringify(MARKUP)}`,
+        expect.stringContaining(String(new Date((await jobs.listSchedules())[0].nextTickMs).getFullYear())),
+      ],
+    ])
+    await submit(await openAction(page, 'Remove yearly'), 'Remove')
+    await page.getByText('No schedules yet').waitFor()
+    await jobs.destroy()
+  })
+
   it('shows the depth, locked records and dead letters of a queue, and redrives them', async () => {
     await createTopic('mail')
     await createTopic('mail.dead')

@@ -27,7 +27,7 @@ export const SCHEDULE_BUGS: readonly PlantedBug[] = [
   },
   {
     id: 'change-keeps-old-time',
-    file: 'src/client/schedule/set-schedule.ts',
+    file: 'src/client/jobs/set-schedule.ts',
     find: 'Math.max(nowMs, old?.isStart === false ? old.timeMs : 0)',
     replace: 'old?.timeMs ?? nowMs',
     what: 'the ticks of a new expression since the last job count as missed',
@@ -36,7 +36,7 @@ export const SCHEDULE_BUGS: readonly PlantedBug[] = [
   },
   {
     id: 'equal-definition-written',
-    file: 'src/client/schedule/set-schedule.ts',
+    file: 'src/client/jobs/set-schedule.ts',
     find: 'hasDefinition(old, definition, value)',
     replace: 'hasDefinition(old, undefined, value)',
     what: 'an equal definition is stored again',
@@ -54,7 +54,7 @@ export const SCHEDULE_BUGS: readonly PlantedBug[] = [
   },
   {
     id: 'ticks-pile-up',
-    file: 'src/client/schedule/stored-schedules.ts',
+    file: 'src/client/jobs/stored-schedules.ts',
     find: "overlap === 'allow'",
     replace: 'overlap !== undefined',
     what: "a tick's job has no name",

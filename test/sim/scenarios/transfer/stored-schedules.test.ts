@@ -11,7 +11,8 @@ const EVERY_MS = 5000
 async function start() {
   const world = await CopyWorld.filled()
   const jobsOf = (cluster) => world.client(cluster).jobs('reports', { topic: 'report-jobs' })
-  const set = (cluster, value) => world.run(jobsOf(cluster).setSchedule('daily', { everyMs: EVERY_MS }, value))
+  const set = (cluster, value) =>
+    world.run(jobsOf(cluster).setSchedule('daily', { everyMs: EVERY_MS }, value))
   await set(world.east, 'first')
   return {
     world,
@@ -23,7 +24,9 @@ async function start() {
     /** Runs a worker for some ticks, and returns their IDs. */
     async work(cluster) {
       const [jobs, ids] = [jobsOf(cluster), []]
-      void jobs.run(({ headers }) => void ids.push(String(headers.find(({ key }) => key.endsWith('-id')).value)))
+      void jobs.run(
+        ({ headers }) => void ids.push(String(headers.find(({ key }) => key.endsWith('-id')).value)),
+      )
       await world.pass(4 * EVERY_MS)
       await world.run(jobs.close())
       return ids
@@ -37,7 +40,9 @@ it('ticks in a restored cluster', async () => {
   await world.run(backUp(world.reporter, world.client(world.east), directory, { groups: true }, NEVER))
   const reader = await world.run(BackupReader.open(directory))
   const options = { groups: true, compression: 'none' }
-  await world.run(restore(world.reporter, world.client(world.west), reader, reader.manifest.topics, options, NEVER))
+  await world.run(
+    restore(world.reporter, world.client(world.west), reader, reader.manifest.topics, options, NEVER),
+  )
   expect((await work(world.west)).length).toBeGreaterThan(2)
 })
 
@@ -49,7 +54,11 @@ it('J3: goes on after a failover, and repeats no tick that was copied', async ()
   await mirror.stop()
   await command('failover', world.east, world.west)
   const after = await work(world.west)
-  expect([before.length > 2, after.length > 2, after.filter((id) => before.includes(id))]).toEqual([true, true, []])
+  expect([before.length > 2, after.length > 2, after.filter((id) => before.includes(id))]).toEqual([
+    true,
+    true,
+    [],
+  ])
 })
 
 it("is mirrored with its queue's topic", async () => {
@@ -59,15 +68,18 @@ it("is mirrored with its queue's topic", async () => {
   expect(await world.run(world.client(world.west).listSchedules())).toMatchObject([{ topic: 'reports' }])
 })
 
-it.each([[['second']], [[]]])('J31: returns as %j after a failover, although the old cluster has ticked later', async (expected) => {
-  const { world, set, remove, values, follow, command, work } = await start()
-  const mirror = follow()
-  await world.pass(2 * ROUND_MS)
-  await mirror.stop()
-  await command('failover', world.east, world.west)
-  await (expected.length === 0 ? remove(world.west) : set(world.west, 'second'))
-  await work(world.east)
-  await world.command('return', world.west, world.east, { stateCopiers: copiers(), truncate: true })
-  await command('switch', world.west, world.east)
-  expect(await values(world.east)).toEqual(expected)
-})
+it.each([[['second']], [[]]])(
+  'J31: returns as %j after a failover, although the old cluster has ticked later',
+  async (expected) => {
+    const { world, set, remove, values, follow, command, work } = await start()
+    const mirror = follow()
+    await world.pass(2 * ROUND_MS)
+    await mirror.stop()
+    await command('failover', world.east, world.west)
+    await (expected.length === 0 ? remove(world.west) : set(world.west, 'second'))
+    await work(world.east)
+    await world.command('return', world.west, world.east, { stateCopiers: copiers(), truncate: true })
+    await command('switch', world.west, world.east)
+    expect(await values(world.east)).toEqual(expected)
+  },
+)

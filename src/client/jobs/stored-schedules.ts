@@ -2,11 +2,16 @@
 import { fromBase64 } from '../../base/base64.ts'
 import { sleep } from '../../base/wait.ts'
 import { KEY_RESOURCE_PREFIX } from '../../protocol/key-limits.ts'
-import { parseScheduleState, scheduleKey, scheduleScopeOf, type StoredPart } from '../../queue-model/schedule-keys.ts'
+import {
+  parseScheduleState,
+  scheduleKey,
+  scheduleScopeOf,
+  type StoredPart,
+} from '../../queue-model/schedule-keys.ts'
 import { checkPermissions } from '../admin/admin-permissions.ts'
 import type { AdminRequests } from '../admin/admin-requests.ts'
-import { topicOfPriority, type QueueLayout } from '../jobs/queue-layout.ts'
-import type { QueueNames } from '../jobs/queue-names.ts'
+import { topicOfPriority, type QueueLayout } from './queue-layout.ts'
+import type { QueueNames } from './queue-names.ts'
 import type { KeyEntry } from '../keys/key-types.ts'
 import type { Keys } from '../keys/keys.ts'
 import { NAMING, nameBytesOf, type NamedWriteOptions } from '../producer/job-options.ts'
@@ -14,8 +19,8 @@ import type { Delivery } from '../producer/producer-options.ts'
 import type { Producer } from '../producer/producer.ts'
 import { startingTrace } from '../producer/send-tracing.ts'
 import { TimeSlice } from '../time-slice.ts'
-import { ticksOf, type CronCache } from './cron-ticks.ts'
-import { Scheduler, SEND_TIMEOUT_MS, type Reading } from './scheduler.ts'
+import { ticksOf } from '../schedule/cron-ticks.ts'
+import { Scheduler, SEND_TIMEOUT_MS, type Reading } from '../schedule/scheduler.ts'
 
 /** How often a worker without the rights checks them again. It is also the longest pause after a failure. */
 const RECHECK_MS = 10_000
@@ -32,7 +37,6 @@ export class StoredSchedules {
   readonly #parts: QueueParts
   readonly #prefix: string
   readonly #scheduler: Scheduler
-  readonly #crons: CronCache = new Map()
 
   constructor(parts: QueueParts) {
     this.#parts = parts
@@ -100,7 +104,7 @@ export class StoredSchedules {
     const stored = state?.stored
     if (stored === undefined) return null
     const { key, revision } = entry!
-    const ticks = ticksOf(stored.definition, stored.startMs, this.#crons)
+    const ticks = ticksOf(stored.definition, stored.startMs)
     const send: Reading['send'] = (producer, id) =>
       this.#send(producer, key.slice(this.#prefix.length), stored, id).catch((error: unknown) => {
         // Partitions may have been added, which moves names and keys.
@@ -110,12 +114,19 @@ export class StoredSchedules {
     return { key, revision, state: state!, ticks, missed: stored.definition.missed, send }
   }
 
-  async #send(producer: Producer, name: string, { definition, value }: StoredPart, id: string): Promise<Delivery> {
+  async #send(
+    producer: Producer,
+    name: string,
+    { definition, value }: StoredPart,
+    id: string,
+  ): Promise<Delivery> {
     const { requests, names } = this.#parts
     const { priority, key = name, overlap, hasValue } = definition
     // The priority may be newer than this worker.
     const layout = { ...this.#parts.layout, priorities: [...this.#parts.layout.priorities, priority] }
-    const headers = definition.headers.map(([header, text]) => [header, text === null ? null : fromBase64(text)] as const)
+    const headers = definition.headers.map(
+      ([header, text]) => [header, text === null ? null : fromBase64(text)] as const,
+    )
     const send = (topic: string, options: NamedWriteOptions): Promise<Delivery> =>
       producer.send(startingTrace({ topic, key, value: hasValue ? value : null, headers }), options)
     if (overlap === 'allow') return send(topicOfPriority(layout, priority), { id })
@@ -127,7 +138,10 @@ export class StoredSchedules {
         isReplacement: false,
         limit: (work) => work,
         send: (topic, assumesOnePriority) =>
-          send(topic, { id, [NAMING]: { ...naming, onePriorityQueue: assumesOnePriority ? layout.groupId : '' } }),
+          send(topic, {
+            id,
+            [NAMING]: { ...naming, onePriorityQueue: assumesOnePriority ? layout.groupId : '' },
+          }),
       },
     )
     return added.delivery

@@ -19,15 +19,15 @@ import { oneOf, show } from '../check-options.ts'
 import { ClientError } from '../client-error.ts'
 import { wholeNumber } from '../client-options.ts'
 import type { Cluster } from '../cluster/cluster.ts'
-import { unlessDenied } from '../jobs/queue-setup.ts'
+import { unlessDenied } from './queue-setup.ts'
 import { hasCode } from '../keys/coordination-error.ts'
 import type { Keys } from '../keys/keys.ts'
 import { producerConfig } from '../producer/producer-options.ts'
 import { RecordEncoder } from '../producer/record-encoder.ts'
 import type { Payload } from '../serde.ts'
-import { CronTicks, ticksOf } from './cron-ticks.ts'
-import { checkName, checkWindow, invalid } from './schedule-checks.ts'
-import type { StoredScheduleOptions } from './schedule-types.ts'
+import { ticksOf } from '../schedule/cron-ticks.ts'
+import { checkName, checkWindow, invalid } from '../schedule/schedule-checks.ts'
+import type { StoredScheduleOptions } from '../schedule/schedule-types.ts'
 
 /** A hundred years. */
 const EVERY_MS_MAX = 100 * 366 * 86_400_000
@@ -77,10 +77,12 @@ export async function setSchedule(
     const bytes = formatScheduleState(state)
     if (bytes.length > BYTES_MAX)
       throw invalid(attempted, `it has ${bytes.length} bytes, and may have ${BYTES_MAX}. Use a smaller value`)
-    const result = await keys.compareAndSet([{ key, revision }], [{ key, value: bytes }]).catch((error: unknown) => {
-      if (!hasCode(error, 'OUTCOME_UNKNOWN')) throw error
-      return null
-    })
+    const result = await keys
+      .compareAndSet([{ key, revision }], [{ key, value: bytes }])
+      .catch((error: unknown) => {
+        if (!hasCode(error, 'OUTCOME_UNKNOWN')) throw error
+        return null
+      })
     if (result?.succeeded === true) return
     entry = result === null ? await keys.get(key) : result.current
   }
@@ -91,11 +93,15 @@ function definitionOf(
   { cron, everyMs, timeZone = 'UTC', overlap = 'skip', missed = 'latest' }: StoredScheduleOptions,
   { topic, priority, key, value, headers = [] }: ScheduledJob,
 ): ScheduleDefinition {
-  if ((cron === undefined) === (everyMs === undefined)) throw invalid(attempted, 'expected either cron or everyMs')
+  if ((cron === undefined) === (everyMs === undefined))
+    throw invalid(attempted, 'expected either cron or everyMs')
   if (oneOf('overlap', overlap, ['skip', 'allow']) === 'skip' && key !== undefined)
-    throw invalid(attempted, "its job has the schedule's name, and so cannot have a key. Pass overlap: 'allow'")
+    throw invalid(
+      attempted,
+      "its job has the schedule's name, and so cannot have a key. Pass overlap: 'allow'",
+    )
   // What cannot be sent must fail now, and not at the first tick.
-  new CronTicks(cron ?? '@daily', timeZone)
+  ticksOf({ cron: cron === undefined ? '@daily' : cron, timeZone }, 0)
   new RecordEncoder(producerConfig({})).encode({ topic, value, headers }, 0)
   return {
     ...(cron === undefined ? { everyMs: wholeNumber('everyMs', everyMs!, 1, EVERY_MS_MAX) } : { cron }),

@@ -14,13 +14,17 @@ import {
 } from '../../queue-model/schedule-keys.ts'
 import { checkOptions, show } from '../check-options.ts'
 import { ClientError } from '../client-error.ts'
-import { attemptsOf, isAttemptHeader } from '../jobs/job-attempts.ts'
-import type { QueueLayout } from '../jobs/queue-layout.ts'
-import { unlessDenied } from '../jobs/queue-setup.ts'
+import { attemptsOf, isAttemptHeader } from './job-attempts.ts'
+import type { QueueLayout } from './queue-layout.ts'
+import { unlessDenied } from './queue-setup.ts'
 import type { KeyCallOptions, KeyEntry } from '../keys/key-types.ts'
 import type { Keys } from '../keys/keys.ts'
-import { checkName } from './schedule-checks.ts'
-import type { ListSchedulesOptions, ScheduleDescription, StoredScheduleDetails } from './schedule-types.ts'
+import { checkName } from '../schedule/schedule-checks.ts'
+import type {
+  ListSchedulesOptions,
+  ScheduleDescription,
+  StoredScheduleDetails,
+} from '../schedule/schedule-types.ts'
 
 /**
  * How long the removal marker is kept. Removal stores a marker instead of deleting the key, because running instances read the key
@@ -115,16 +119,26 @@ export async function removeFromQueue(
   return results.includes(true)
 }
 
-async function removeAtPriorities(keys: Keys, groupId: string, name: string, options: KeyCallOptions): Promise<boolean> {
+async function removeAtPriorities(
+  keys: Keys,
+  groupId: string,
+  name: string,
+  options: KeyCallOptions,
+): Promise<boolean> {
   const listed = await unlessDenied(keys.list(SCHEDULE_KEY_PREFIX + priorityTopic(groupId, ''), options))
   const found = (listed?.entries ?? []).filter(
-    ({ key, value }) => parseScheduleKey(key)?.name === name && parseScheduleState(value)?.stored === undefined,
+    ({ key, value }) =>
+      parseScheduleKey(key)?.name === name && parseScheduleState(value)?.stored === undefined,
   )
   return (await Promise.all(found.map((entry) => remove(keys, entry, options)))).includes(true)
 }
 
 /** Writes unconditionally, so that a tick that is stored concurrently cannot defeat the removal. */
-async function remove(keys: Keys, entry: KeyEntry<Uint8Array> | null, options: KeyCallOptions): Promise<boolean> {
+async function remove(
+  keys: Keys,
+  entry: KeyEntry<Uint8Array> | null,
+  options: KeyCallOptions,
+): Promise<boolean> {
   if (entry === null || isRemoved(entry.value)) return false
   const state = parseScheduleState(entry.value)
   // A stored schedule needs no marker, unless it has replaced one whose instances may still run.
