@@ -4,7 +4,7 @@ import type { QueueDescription } from '../client.ts'
 import type { Finding } from './finding.ts'
 
 export const QUEUE_LIMITS = {
-  retries: 'the limit on jobs that wait for a retry or to become dead letters',
+  retries: 'the limit on jobs that wait for a retry, for their key or to become dead letters',
   keys: 'the limit of 10,000 jobs that wait in the order of their keys',
 } as const
 
@@ -15,7 +15,7 @@ export function findLimitNotes({
 }: QueueDescription): Omit<Finding, 'status' | 'name'>[] {
   const list = `\`${millraceCommand('queue jobs', nameOrPlaceholder(groupId))}\``
   const advice = {
-    retries: `Find the failing jobs with ${list}, and fix or cancel them`,
+    retries: `Find the failing jobs or the busy key with ${list}, and fix or cancel those jobs`,
     keys: `Find the oldest jobs with ${list}, and cancel those that keep failing. Otherwise use finer keys`,
   }
   return (['retries', 'keys'] as const).flatMap((limit) => {

@@ -17,7 +17,7 @@ export interface JobsSettings<V = unknown> extends NewQueue {
   /**
    * Where a name is unique: in the whole `queue` (default), or within its `priority`. With `queue`, two processes that add a name at
    * different priorities at the same moment may both add a job. With `priority`, adding a named job needs no right to read, and a queue
-   * with `orderByKey` takes a `key` at any priority, and orders it only within that one.
+   * with `orderByKey` or `keyConcurrency` takes a `key` at any priority, and orders or limits it only within that one.
    */
   readonly nameScope?: 'priority' | 'queue' | undefined
   /**
@@ -41,7 +41,7 @@ export interface AddJobOptions {
   /** One of the queue's `priorities`. Default `normal`. */
   readonly priority?: string | undefined
   /**
-   * Chooses the partition and, with `orderByKey`, the jobs that this one waits for. Such a queue takes a key only at the priority
+   * Chooses the partition and, with `orderByKey` or `keyConcurrency`, the jobs that this one waits for. Such a queue takes a key only at the priority
    * `normal`; see `nameScope`. A job has a name or a key, not both.
    */
   readonly key?: string | undefined

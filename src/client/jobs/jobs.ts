@@ -668,11 +668,11 @@ export class Jobs<V = unknown, R = unknown> {
       )
     if (name === null && priority !== DEFAULT_PRIORITY && isMillrace && this.#nameScope === 'queue') {
       // A job without a key waits too, so that it does not overtake one with a key.
-      const { orderByKey } = await limit(key === null ? recent.last() : recent.read())
-      if (key !== null && orderByKey === true)
+      const { orderByKey, keyConcurrency = 0 } = await limit(key === null ? recent.last() : recent.read())
+      if (key !== null && (orderByKey === true || keyConcurrency > 0))
         throw new ClientError(
           'CLIENT_BAD_ARGUMENT',
-          `${attempted} with a key at priority '${priority}': queue '${this.name}' has orderByKey, which holds only within one priority, so jobs of that key could overlap. Use priority '${DEFAULT_PRIORITY}', or pass nameScope: 'priority' to client.jobs if each key keeps to one priority`,
+          `${attempted} with a key at priority '${priority}': queue '${this.name}' has ${orderByKey === true ? 'orderByKey' : 'keyConcurrency'}, which holds only within one priority, so jobs of that key could overlap. Use priority '${DEFAULT_PRIORITY}', or pass nameScope: 'priority' to client.jobs if each key keeps to one priority`,
         )
     }
     const naming = writeOptions[NAMING]
@@ -868,7 +868,8 @@ export class Jobs<V = unknown, R = unknown> {
     }
     // The given setting counts if the stored ones may not be read.
     const orderByKey = (setup.stored ?? this.#settings).orderByKey === true
-    const recent = new RecentSettings(requests, this.name, { orderByKey }, signal)
+    const keyConcurrency = (setup.stored ?? this.#settings).keyConcurrency ?? 0
+    const recent = new RecentSettings(requests, this.name, { orderByKey, keyConcurrency }, signal)
     const names = new QueueNames(layout, recent, setup.isMillrace && this.#nameScope === 'queue')
     return { ...setup, checkDelays, names, recent, results: new JobResults(requests, layout, signal) }
   }

@@ -7,7 +7,7 @@ import type { QueueSettings } from '../queue-settings.ts'
 /** How long the settings are used before they are read again, in ms. It is long after a denial, because brokers log each. */
 const AGE_MS_MAX = { read: 1000, denied: 60_000 }
 
-type Settings = Pick<Partial<QueueSettings>, 'priorities' | 'orderByKey'>
+type Settings = Pick<Partial<QueueSettings>, 'priorities' | 'orderByKey' | 'keyConcurrency'>
 
 export class RecentSettings {
   readonly #requests: AdminRequests

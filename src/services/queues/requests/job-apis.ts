@@ -210,11 +210,11 @@ async function handleChangeJobs(
   const isMove = action === JOB_ACTIONS.move
   if (
     (!isMove && action !== JOB_ACTIONS.cancel) ||
-    offsets.length > (isMove ? 1 : CHANGED_JOBS_MAX) ||
+    offsets.length > (isMove && dueMs !== 0 ? 1 : CHANGED_JOBS_MAX) ||
     dueMs < 0 ||
     !Number.isSafeInteger(dueMs)
   ) {
-    const message = `Cannot change the jobs: expected up to ${CHANGED_JOBS_MAX} jobs to cancel, or one job and a time to move it to`
+    const message = `Cannot change the jobs: expected up to ${CHANGED_JOBS_MAX} jobs to cancel or to run now, or one job and a time to move it to`
     return responseOf({ error: 'INVALID_REQUEST', message })
   }
   // The partition derives two IDs for each job from the request's.

@@ -118,6 +118,15 @@ it('does not limit a named job, although its record has its name as the key', as
   expect(worker.starts.map(({ offset }) => offset)).toEqual([0, 2])
 })
 
+it('refuses a key at another priority, where the limit would not hold', async () => {
+  const settings = { keyConcurrency: 2, priorities: ['urgent', 'normal'] }
+  const world = await QueueWorld.start({ queue: settings })
+  const add = (options) =>
+    failureOf(world, world.client.jobs('q', options).add('job', { key: 'k', priority: 'urgent' }))
+  expect(await add({})).toContain('has keyConcurrency, which holds only within one priority')
+  expect(await add({ nameScope: 'priority' })).toBeNull()
+})
+
 it('excludes orderByKey, and has its rules for handles, partitions and placement', async () => {
   const world = await QueueWorld.start({ queue: { keyConcurrency: 2, partitions: 2 } })
   const { admin } = world
