@@ -35,6 +35,7 @@ interface CancelOptions extends ConnectOptions {
   readonly state?: JobSelection['states'][number]
   readonly all?: boolean
   readonly name?: string
+  readonly running?: boolean
   readonly yes?: boolean
 }
 
@@ -127,7 +128,7 @@ export function jobsCommand(context: Context): Command {
 
 export function cancelCommand(context: Context): Command {
   const command = new Command('cancel')
-    .summary('cancel jobs that are not running')
+    .summary('cancel jobs')
     .description(
       'Finish jobs without running them. Their records stay in the topic, and other groups still receive them. ' +
         '--state and --all need a confirmation.',
@@ -140,9 +141,16 @@ export function cancelCommand(context: Context): Command {
     .addOption(new Option('--state <state>', 'every job in this state').choices(['waiting', 'delayed']))
     .option('--name <name>', 'the job with exactly this name, at every priority', parseSearch)
     .option('--all', 'every waiting and delayed job')
+    .option('--running', 'with one job or --name: stop the job if it is running')
     .addOption(yesOption())
   return addConnectOptions(command).action((groupId: string, jobs: QueueOffset[], options: CancelOptions) => {
-    const { state, name, all = false } = options
+    const { state, name, all = false, running = false } = options
+    if (running && name === undefined && jobs.length !== 1)
+      throw new CommandError(
+        EXIT.usage,
+        'Cannot stop running jobs: expected one position, or --name',
+        LIST_ADVICE,
+      )
     if ([jobs.length > 0, name !== undefined, state !== undefined, all].filter(Boolean).length !== 1)
       throw new CommandError(
         EXIT.usage,
@@ -152,11 +160,12 @@ export function cancelCommand(context: Context): Command {
     return withClient(context, options, async (client) => {
       const queue = await getQueue(client, groupId)
       if (name !== undefined) {
-        const count = await cancelNamedJobs(client, queue, name)
+        const count = await cancelNamedJobs(client, queue, name, running)
         if (count === 0) throw notFound('cancel', name)
         await context.out.line(`Cancelled ${counted(count, 'job')} of queue ${printable(groupId)}`)
       } else if (jobs.length === 1) {
-        if (!(await client.admin().cancelJob(groupId, jobs[0]!))) throw notFound('cancel', jobs[0]!)
+        if (!(await client.admin().cancelJob(groupId, jobs[0]!, { running })))
+          throw notFound('cancel', jobs[0]!)
         await context.out.line(`Cancelled job ${placeText(jobs[0]!)} of queue ${printable(groupId)}`)
       } else if (jobs.length > 1) await cancelMany(context, client, groupId, jobs)
       else {

@@ -58,9 +58,12 @@ export async function cancelNamedJobs(
   client: Client,
   queue: QueueDescription,
   name: string,
+  running: boolean,
 ): Promise<number> {
   // Wait for all priorities, so that a running job of one does not decide whether the others are cancelled.
-  const cancellations = callsOf(client, queue, name, 'cancel', {}).map((call) => cancelNamedJob(call))
+  const cancellations = callsOf(client, queue, name, 'cancel', {}).map((call) =>
+    cancelNamedJob(call, running),
+  )
   await Promise.allSettled(cancellations)
   return (await Promise.all(cancellations)).filter(Boolean).length
 }

@@ -76,6 +76,8 @@ export interface RecordRange extends OffsetSpan {
    * exceed the backoff. For a locked range, see `isReplaced`. With a delivery count of 0, see `hasStarted`.
    */
   readonly isMoved: boolean
+  /** Whether a user has cancelled the locked record. Unless its holder accepts it, it ends as cancelled with its lock. */
+  readonly isStopped: boolean
 }
 
 /** A range that has neither a lock nor a delay. */
@@ -91,6 +93,7 @@ export function plainRange(span: OffsetSpan, state: number, deliveryCount = 0): 
     isSuspect: false,
     reason: '',
     isMoved: false,
+    isStopped: false,
   }
 }
 
@@ -149,6 +152,7 @@ export class RecordRanges {
   /** The number of records of each kind, indexed by `kindOf`. */
   #counts = [0, 0, 0, 0, 0, 0, 0]
   #suspectCount = 0
+  #stoppedCount = 0
   #dueCount = 0
   #dueRangeCount = 0
   #reasonsLength = 0
@@ -228,6 +232,10 @@ export class RecordRanges {
     return this.#dueRangeCount
   }
 
+  get stoppedCount(): number {
+    return this.#stoppedCount
+  }
+
   get availableRangeCount(): number {
     return this.#availableRangeCount
   }
@@ -241,6 +249,7 @@ export class RecordRanges {
     copy.#ranges = [...this.#ranges]
     copy.#counts = [...this.#counts]
     copy.#suspectCount = this.#suspectCount
+    copy.#stoppedCount = this.#stoppedCount
     copy.#dueCount = this.#dueCount
     copy.#dueRangeCount = this.#dueRangeCount
     copy.#reasonsLength = this.#reasonsLength
@@ -357,6 +366,7 @@ export class RecordRanges {
     this.#counts[kindOf(range)]! += count
     if (range.state === RecordState.AVAILABLE) this.#availableRangeCount += Math.sign(count)
     if (range.isSuspect) this.#suspectCount += count
+    if (range.isStopped) this.#stoppedCount += count
     if (isDue(range)) {
       this.#dueCount += count
       this.#dueRangeCount += Math.sign(count)
@@ -439,6 +449,7 @@ function append(ranges: RecordRange[], range: RecordRange): void {
     last.dueMs === range.dueMs &&
     last.isSuspect === range.isSuspect &&
     last.isMoved === range.isMoved &&
+    last.isStopped === range.isStopped &&
     last.reason === range.reason
   if (isContinuation) ranges[ranges.length - 1] = { ...last, endOffset: range.endOffset }
   else ranges.push(range)

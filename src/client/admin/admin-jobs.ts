@@ -8,7 +8,7 @@ import {
   JOB_STATES,
   LISTED_JOBS_MAX,
 } from '../../protocol/messages/queue-jobs.ts'
-import { checkList, checkOptions, checkPartitions, INT64_MAX, oneOf } from '../check-options.ts'
+import { checkList, checkOptions, checkPartitions, flag, INT64_MAX, oneOf } from '../check-options.ts'
 import { brokerError, ClientError } from '../client-error.ts'
 import type { TopicPartition } from '../cluster/topic-info.ts'
 import { dueMsOf } from '../producer/job-options.ts'
@@ -16,6 +16,7 @@ import { listOffsets } from './admin-records.ts'
 import { wholeNumber } from '../client-options.ts'
 import { byPlace, describeShareGroup, forEachGroup } from './admin-groups.ts'
 import type {
+  CancelJobOptions,
   CancelledJobs,
   Job,
   JobSelection,
@@ -99,16 +100,17 @@ export function cancelJob(
   requests: AdminRequests,
   groupId: string,
   job: QueueOffset,
-  options: AdminOptions,
+  options: CancelJobOptions,
 ): Promise<boolean> {
   const attempted = `Cannot cancel a job of queue '${groupId}'`
-  checkOptions('the options of cancelJob', options, ADMIN_OPTIONS)
+  checkOptions('the options of cancelJob', options, { ...ADMIN_OPTIONS, running: true })
+  const stopsRunning = flag('running', options.running ?? false)
   checkList(attempted, [groupId], 'emails')
   checkJob(attempted, job)
   const { topic, partition, offset } = job
   const requestId = newRequestId(requests)
   return callLeader(requests, job, attempted, options, async (link, timeoutMs) => {
-    const request = { groupId, topicName: topic, partition, offset, requestId }
+    const request = { groupId, topicName: topic, partition, offset, requestId, stopsRunning }
     const { errorCode: code, errorMessage } = await link.request('CancelJob', request, {
       signal: options.signal,
       timeoutMs,

@@ -194,3 +194,9 @@ export interface RedriveOptions extends DeadLetterOptions {
   /** The fencing token of the current holder of the destination topic's `fencing.lock`. It replaces the original record's token. */
   readonly token?: number | undefined
 }
+
+/** Options of `cancelJob`. */
+export interface CancelJobOptions extends AdminOptions {
+  /** Also stops the job if it is running: its handler's signal aborts, and it is not retried. Default false. */
+  readonly running?: boolean | undefined
+}

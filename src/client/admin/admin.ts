@@ -33,6 +33,7 @@ import type {
   DeadLetter,
   DeadLetterOptions,
   Job,
+  CancelJobOptions,
   CancelledJobs,
   JobSelection,
   ListJobsOptions,
@@ -544,13 +545,13 @@ export class Admin {
   }
 
   /**
-   * Cancels a job that is not running, so that this queue never delivers it. The record stays in its topic.
+   * Cancels a job, so that this queue never delivers it. The record stays in its topic.
    *
    * @param job - A result of `send` or `listJobs`.
-   * @returns False if the queue has no such unfinished job. After a lost response, this call itself may have cancelled the job.
-   * @throws {ClientError} `INVALID_RECORD_STATE` if the job is running or has failed, `GROUP_ID_NOT_FOUND` and others.
+   * @returns False if the queue has no such unfinished job.
+   * @throws {ClientError} `INVALID_RECORD_STATE` if the job has failed, or is running without `running`; `GROUP_ID_NOT_FOUND` and others.
    */
-  async cancelJob(groupId: string, job: QueueOffset, options: AdminOptions = {}): Promise<boolean> {
+  async cancelJob(groupId: string, job: QueueOffset, options: CancelJobOptions = {}): Promise<boolean> {
     return (await loadModule(() => import('./admin-jobs.ts'))).cancelJob(
       this.#checked('cancelJob', options, job),
       groupId,

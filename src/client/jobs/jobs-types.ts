@@ -101,6 +101,12 @@ export interface NamedJobOptions {
   readonly timeoutMs?: number | undefined
 }
 
+/** Options of `Jobs.cancel`. */
+export interface CancelNamedJobOptions extends NamedJobOptions {
+  /** Also stops the job if it is running: its handler's signal aborts, and it is not retried. Default false. */
+  readonly running?: boolean | undefined
+}
+
 /** Options of `Jobs.get`. */
 export interface GetJobOptions extends NamedJobOptions {
   /** Whether an unfinished job comes with its `value`, which needs the right to read its topic. Default false. */
@@ -205,7 +211,7 @@ export interface RunningJob<V = unknown> extends QueueRecord<string | null, V> {
 
 /** The second argument of a `JobHandler`. */
 export interface JobContext {
-  /** Aborts at a timeout, and when the worker loses the job's lock. */
+  /** Aborts at a timeout, when the job is cancelled, and when the worker loses the job's lock. */
   readonly signal: AbortSignal
   /**
    * Stores a JSON value as the job's progress, in a queue with `outcomes`. Of rapid calls, only the last may be stored. The promise

@@ -66,6 +66,7 @@ import type {
   JobsSettings,
   JobStatus,
   ListedJob,
+  CancelNamedJobOptions,
   NamedJobOptions,
   ScheduledJobOptions,
   StoredSchedule,
@@ -260,13 +261,19 @@ export class Jobs<V = unknown, R = unknown> {
   }
 
   /**
-   * Cancels the waiting or delayed job that has this name.
+   * Cancels the job that has this name.
    *
    * @returns False if no unfinished job has the name.
-   * @throws {ClientError} `INVALID_RECORD_STATE` if the job is running; `GROUP_AUTHORIZATION_FAILED` and others.
+   * @throws {ClientError} `INVALID_RECORD_STATE` if the job is running, without `running`; `GROUP_AUTHORIZATION_FAILED` and others.
    */
-  cancel(name: string, options: NamedJobOptions = {}): Promise<boolean> {
-    return this.#withName('cancel', name, options, NAMED_JOB_OPTIONS, (call, { names }) => names.cancel(call))
+  cancel(name: string, options: CancelNamedJobOptions = {}): Promise<boolean> {
+    return this.#withName(
+      'cancel',
+      name,
+      options,
+      { ...NAMED_JOB_OPTIONS, running: true },
+      (call, { names }) => names.cancel(call, flag('running', options.running ?? false)),
+    )
   }
 
   /**

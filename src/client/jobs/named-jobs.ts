@@ -83,12 +83,26 @@ async function readStatus<R>(call: NamedCall): Promise<JobStatus<R> | null> {
   })
 }
 
-export async function cancelNamedJob(call: NamedCall): Promise<boolean> {
+/** @param running - Whether to stop a running job too, also one that the name's job has replaced. */
+export async function cancelNamedJob(call: NamedCall, running = false): Promise<boolean> {
+  const hasCancelled = await cancelHolder(call, running)
+  if (!running) return hasCancelled
+  const [found] = await findAllByName(call, [{ name: call.bytes, offset: 0, findsReplaced: true }])
+  const { topic, partition, job } = found!
+  const place = { topic, partition, offset: job.pendingOffset }
+  const options = { ...call.options, running }
+  return (
+    (place.offset !== NO_JOB && (await cancelJob(call.requests, call.layout.groupId, place, options))) ||
+    hasCancelled
+  )
+}
+
+async function cancelHolder(call: NamedCall, running: boolean): Promise<boolean> {
   for (let attempt = 0; attempt < CANCEL_ATTEMPTS_MAX; attempt++) {
     const { topic, partition, job } = await findByName(call)
     if (job.offset === NO_JOB || job.state === JOB_STATES.failed) return false
     const place = { topic, partition, offset: job.offset }
-    if (await cancelJob(call.requests, call.layout.groupId, place, call.options)) return true
+    if (await cancelJob(call.requests, call.layout.groupId, place, { ...call.options, running })) return true
   }
   throw brokerError(
     call.attempted,

@@ -103,8 +103,8 @@ export class QueueNames {
   }
 
   /** Cancels the name's job at each priority. */
-  async cancel(call: NamedCall): Promise<boolean> {
-    return (await this.#search(call, cancelNamedJob)).includes(true)
+  async cancel(call: NamedCall, running: boolean): Promise<boolean> {
+    return (await this.#search(call, (each) => cancelNamedJob(each, running))).includes(true)
   }
 
   async promote(call: NamedCall): Promise<boolean> {

@@ -4,8 +4,8 @@ import type { HookedContext } from './queue-options.ts'
 import type { RecordLease } from './record-lease.ts'
 
 export interface Interruption {
-  /** `timeout`: `handlerTimeoutMs` has passed. `drain`: `drainTimeoutMs` has passed. `parent`: a stop has found it awaiting a result. */
-  readonly cause: 'timeout' | 'drain' | 'parent'
+  /** `timeout`: `handlerTimeoutMs` has passed. `drain`: `drainTimeoutMs` has passed. `parent`: a stop has found it awaiting a result. `cancel`: a user has cancelled the job. */
+  readonly cause: 'timeout' | 'drain' | 'parent' | 'cancel'
   /** The reason of the handler's signal. */
   readonly error: Error
 }
@@ -72,11 +72,13 @@ export class HandlerCall implements HookedContext {
 
   /**
    * Whether the interruption decides the record's verdict, whatever the handler does. A handler that never took its signal cannot
-   * have noticed the end of a drain, so its own result counts.
+   * have noticed the end of a drain or a cancellation, so its own result counts.
    */
   get isOverruled(): boolean {
     if (this.interruption === null || this.#hasReturned) return false
-    return this.interruption.cause !== 'drain' || this.#hasTakenSignal
+    return (
+      this.#hasTakenSignal || this.interruption.cause === 'timeout' || this.interruption.cause === 'parent'
+    )
   }
 
   isHeld(): boolean {

@@ -205,6 +205,17 @@ export class HandlerPool<K, V> {
     this.#dispatch()
   }
 
+  /** Aborts the handler of a job that a user has cancelled. Its record stays held, and so its name taken, until the handler ends. */
+  cancel(lease: RecordLease): void {
+    const call = this.#running.get(lease) ?? null
+    if (!lease.isStarted) lease.releaseUnstarted()
+    if (call?.interruption !== null || !lease.isHeld) return
+    const message = `Cannot process ${describe(lease.record!)}: the job was cancelled`
+    const error = withoutFrames(new ClientError('CLIENT_ABORTED', message, locationOf(lease.record!)))
+    call.interruption = { cause: 'cancel', error }
+    lease.abort(error)
+  }
+
   /** Notes that the worker drains. */
   noteStop(): void {
     this.#cancelParentWait ??= this.#cluster.ports.clock.after(PARENT_WAIT_MS, () => this.#returnParents())
@@ -400,7 +411,13 @@ export class HandlerPool<K, V> {
     const { rules } = this.#config
     const delayMs = rules.retryDelayOf(lease.record!, this.settings)
     if (delayMs === 'never') lease.finish('reject', reason, null, 'last')
-    else lease.finish('release', reason, afterMs ?? delayMs, rules.hasOwnLimit(lease.record!) ? 'notLast' : 'counted')
+    else
+      lease.finish(
+        'release',
+        reason,
+        afterMs ?? delayMs,
+        rules.hasOwnLimit(lease.record!) ? 'notLast' : 'counted',
+      )
   }
 
   /** A broker that cannot postpone a record treats it as failed, and may end it for good. So the worker reports that failure. */

@@ -141,6 +141,11 @@ export class LeaseTable {
     return this.#leases().reduce((earliest, lease) => Math.min(earliest, lease.expiresAtMs), Infinity)
   }
 
+  within(key: string, { firstOffset, lastOffset }: Omit<Delivery, 'deliveryCount'>): RecordLease[] {
+    const leases = [...(this.#partitions.get(key)?.values() ?? [])]
+    return leases.filter((lease) => firstOffset <= lease.firstOffset && lease.firstOffset <= lastOffset)
+  }
+
   hasAny(keys: ReadonlySet<string>): boolean {
     return [...this.#partitions.keys()].some((key) => keys.has(key))
   }

@@ -147,6 +147,9 @@ export class QueueWorker<K, V> {
         if (leases.length > 0) this.#acquired(partition, leases, times)
         if (this.#becameReady(partition)) onReady()
       },
+      onStopped: (leases) => {
+        for (const lease of leases) this.#pool.cancel(lease)
+      },
       onAcknowledged: () => {
         if (this.#leases.count === 0) this.#wakeSessions()
       },

@@ -5,7 +5,8 @@
  *
  * Invariants:
  * - One fetch or acknowledgement is in flight at a time, so an acknowledgement never meets a newer delivery of its record. To
- *   end a waiting fetch early, the session sends an empty ShareAcknowledge behind it (a "nudge").
+ *   end a waiting fetch early, the session sends an empty ShareAcknowledge behind it (a "nudge"). With leases, it also sends one
+ *   every second, to learn of cancelled jobs.
  * - A session belongs to one connection. After any failure of a whole request, the next request opens a new session.
  * - A fetch acquires records only with a "grant" from `FetchSlots`: a reservation of some of the worker's free
  *   capacity, which is counted in "slots" of one record each.
@@ -75,6 +76,8 @@ export interface SessionHost {
     times: LockTimes,
     brokerTimeMs: number,
   ): void
+  /** Called with the held leases whose jobs users have cancelled. */
+  onStopped(leases: readonly RecordLease[]): void
   /** Called after a response to acknowledgements, which may have settled leases. */
   onAcknowledged(): void
   /** Called with an error that a retry cannot fix. The worker then stops. */
@@ -142,6 +145,8 @@ const RENEWAL_SHARE = 1 / 3
  * before the locks expire and use an attempt.
  */
 const LOST_AFTER = { share: 2 / 3, minMs: 10_000 }
+/** How often a session with leases asks whether their jobs were cancelled, in ms. */
+const STOP_POLL_MS = 1000
 /** The number of consecutive failures that are not logged. A few are normal during a leader election. */
 const QUIET_FAILURES = 3
 
@@ -163,6 +168,7 @@ export class ShareSession {
   readonly #nodeId: number
   readonly #leases: LeaseTable
   readonly #wakeAlarm: Alarm
+  readonly #stopAlarm: Alarm
   /** The assigned partitions to fetch from this broker, by partition key. */
   #assigned: ReadonlyMap<string, SharePartition> = new Map()
   /**
@@ -235,6 +241,9 @@ export class ShareSession {
     this.#nodeId = nodeId
     this.#leases = host.leases
     this.#wakeAlarm = new Alarm(host.cluster.ports.clock, this.wake)
+    this.#stopAlarm = new Alarm(host.cluster.ports.clock, () => {
+      if (this.#connection !== null && this.#leases.hasAny(this.#ledKeys)) this.#sendEmpty(this.#connection)
+    })
     this.closed = this.#run()
   }
 
@@ -281,14 +290,19 @@ export class ShareSession {
 
   /** Ends the waiting fetch if an acknowledgement is due. */
   readonly #nudge = (): void => {
-    const { cluster, group, memberId } = this.#host
     const connection = this.#waitingOn
-    const nowMs = cluster.ports.clock.monotonicMs()
+    const nowMs = this.#host.cluster.ports.clock.monotonicMs()
     this.#isNudgeScheduled = false
     if (connection === null || nowMs < this.#acknowledgeNotBeforeMs) return
     const isNew = ([key, { entries }]: [string, Acknowledgements]): boolean =>
       entries.filter(({ type }) => type !== 'renew').length > (this.#sent.get(key)?.entries.length ?? 0)
     if (![...this.#leases.due(this.#ledKeys, nowMs)].some(isNew)) return
+    this.#sendEmpty(connection)
+  }
+
+  /** Sends a ShareAcknowledge without topics. It costs no write, ends a waiting fetch, and tells which jobs were cancelled. */
+  #sendEmpty(connection: ReadyLink): void {
+    const { group, memberId } = this.#host
     this.#waitingOn = null
     const body = {
       groupId: group,
@@ -298,7 +312,18 @@ export class ShareSession {
       topics: [],
     }
     // Ignore a failure. If the session is affected, its next request fails too.
-    connection.request('ShareAcknowledge', body, { isDenialFinal: () => true }).catch(() => undefined)
+    connection.request('ShareAcknowledge', body, { isDenialFinal: () => true }).then(
+      ({ stopped }) => {
+        this.#host.onStopped(stopped.flatMap((span) => this.#leases.within(partitionKey(span), span)))
+        this.#pollStops()
+      },
+      () => undefined,
+    )
+  }
+
+  #pollStops(): void {
+    if (this.#lostAfterMs < Infinity && this.#connection !== null && this.#leases.hasAny(this.#ledKeys))
+      this.#stopAlarm.set(this.#host.cluster.ports.clock.monotonicMs() + STOP_POLL_MS)
   }
 
   async #run(): Promise<void> {
@@ -308,6 +333,7 @@ export class ShareSession {
       await new Promise<void>((resolve) => clock.endOfTurn(resolve))
       if (this.#isClosing && this.#leases.count === 0 && this.#connection === null) break
       const startMs = clock.monotonicMs()
+      this.#pollStops()
       try {
         this.#sentLeadership = this.#leadership
         const sending = this.#send(startMs)
@@ -327,6 +353,7 @@ export class ShareSession {
       }
     }
     this.#wakeAlarm.clear()
+    this.#stopAlarm.clear()
     this.#unwatchLink?.()
   }
 

@@ -13,13 +13,22 @@ interface Props {
   readonly job: QueueOffset
 }
 
-export function CancelForm({ groupId, job }: Props): ReactNode {
+export function CancelForm({
+  groupId,
+  job,
+  running = false,
+}: Props & { readonly running?: boolean }): ReactNode {
   const { admin } = useSession()
   const run = async (): Promise<string> =>
-    (await admin.cancelJob(groupId, job)) ? `Cancelled job ${placeText(job)}` : finished(job)
+    (await admin.cancelJob(groupId, job, { running })) ? `Cancelled job ${placeText(job)}` : finished(job)
   return (
-    <ActionForm submit="Cancel the job" run={run} isDestructive>
-      <Text size="sm">This queue will not run the job. Its record stays in the topic.</Text>
+    <ActionForm submit={running ? 'Stop the job' : 'Cancel the job'} run={run} isDestructive>
+      <Text size="sm">
+        {running
+          ? "This aborts the handler's signal, and the job is not retried."
+          : 'This queue will not run the job.'}{' '}
+        Its record stays in the topic.
+      </Text>
     </ActionForm>
   )
 }

@@ -1,7 +1,7 @@
 /** The unfinished jobs of a queue, a page at a time, with their controls. */
 import { Group, SegmentedControl } from '@mantine/core'
 import { useQuery } from '@tanstack/react-query'
-import { CalendarClock, Play, X } from 'lucide-react'
+import { CalendarClock, Play, Square, X } from 'lucide-react'
 import type { ReactNode } from 'react'
 import type { JobState, QueueDescription, QueueOffset } from '../../browser.ts'
 import { listNamedJobs, type JobRow as Row } from '../../inspection/find-named-job.ts'
@@ -68,7 +68,7 @@ function columnsOf(queue: QueueDescription, rows: readonly Row[], isPhone: boole
       </Group>
     ),
   }
-  const hasActions = rows.some((job) => job.state === 'waiting' || job.state === 'delayed')
+  const hasActions = rows.some((job) => ['waiting', 'delayed', 'running'].includes(job.state))
   if (isPhone) {
     const cell = (job: Row): ReactNode => (
       <span className="two-lines">
@@ -206,9 +206,15 @@ interface ControlsProps {
 }
 
 export function JobControls({ groupId, job, look }: ControlsProps): ReactNode {
-  if (job.state !== 'waiting' && job.state !== 'delayed') return null
   const shared = { needs: [onGroup('READ', groupId), onTopic('READ', job.topic)], look }
   const name = look === 'icon' ? `job ${placeText(job)}` : 'job'
+  if (job.state === 'running')
+    return (
+      <Action {...shared} label={`Stop ${name}`} icon={Square}>
+        <CancelForm groupId={groupId} job={job} running />
+      </Action>
+    )
+  if (job.state !== 'waiting' && job.state !== 'delayed') return null
   return (
     <>
       <Action {...shared} label={`Cancel ${name}`} icon={X}>

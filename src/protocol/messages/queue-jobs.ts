@@ -70,6 +70,7 @@ export const CancelJobRequest = message('CancelJobRequest', VERSION_0, {
   ...queuePartition,
   offset: int64(),
   requestId: int64({ tag: OWN_TAG_FIRST }), // a random safe integer, and the same in each retry, which then succeeds if an earlier attempt did; 0 for none
+  stopsRunning: bool({ tag: OWN_TAG_FIRST + 1 }), // also cancels a running job, as of the end of its lock; needs `millrace.version` 10
 })
 
 export const CancelJobResponse = message('CancelJobResponse', VERSION_0, outcome)

@@ -130,6 +130,11 @@ export const ShareAcknowledgeResponse = message(
       }),
     ),
     nodeEndpoints,
+    // Millrace extension, in the response to a request without topics: the member's locked records that users have cancelled.
+    stopped: array(
+      struct({ topicId: uuid(), partition: int32(), firstOffset: int64(), lastOffset: int64() }),
+      { tag: OWN_TAG_FIRST, ignorable: true },
+    ),
   },
 )
 export type ShareAcknowledgeResponse = Infer<typeof ShareAcknowledgeResponse>

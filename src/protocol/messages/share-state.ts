@@ -32,6 +32,7 @@ export const recordRanges = array(
     isSuspect: bool({ tag: 0 }),
     reason: string({ tag: 1 }),
     isMoved: bool({ tag: 2 }),
+    isStopped: bool({ tag: 3 }), // from `millrace.version` 10
   }),
 )
 

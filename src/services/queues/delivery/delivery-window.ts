@@ -138,6 +138,8 @@ export interface WindowPorts {
   readonly timesBudget?: SpanPorts['budget']
   /** @param dueMs - Wall clock: when postponed records are due again. */
   readonly onLockEnded?: (span: OffsetSpan, end: AttemptEnd, dueMs?: number) => void
+  /** Called when records that were cancelled while they were locked have ended as cancelled. */
+  readonly onStopped?: (span: OffsetSpan) => void
 }
 
 export class DeliveryWindow {
@@ -463,6 +465,11 @@ export class DeliveryWindow {
     return true
   }
 
+  /** Cancels a locked record as of the end of its lock, unless its holder accepts it. */
+  stopLocked(offset: number): void {
+    this.#set({ ...this.#ranges.at(offset), ...spanOf(offset), isStopped: true })
+  }
+
   /** Makes a locked record's current delivery its last: if the delivery fails, the record is cancelled instead of retried. */
   replaceLocked(offset: number): void {
     this.#set({ ...this.#ranges.at(offset), ...spanOf(offset), isMoved: true })
@@ -621,6 +628,7 @@ export class DeliveryWindow {
         isSuspect: range.isSuspect,
         reason: range.reason,
         isMoved: false,
+        isStopped: false,
       }
       this.#set(locked)
       this.#noteAcquisition(locked)
@@ -655,7 +663,8 @@ export class DeliveryWindow {
   cancel(acquired: readonly RecordRange[]): void {
     for (const range of this.#stillHeld(acquired)) this.#ports.onLockEnded?.(range, 'unused')
     for (const range of this.#stillHeld(acquired))
-      if (isReplaced(range)) this.#cancelReplaced(range)
+      if (range.isStopped) this.#endStopped(range)
+      else if (isReplaced(range)) this.#cancelReplaced(range)
       else this.#set(this.#unacquired(range))
   }
 
@@ -921,6 +930,10 @@ export class DeliveryWindow {
   }
 
   #apply(range: RecordRange, { type, reason, isUnstarted, retryAfterMs, attemptUse }: Acknowledgement): void {
+    if (range.isStopped && (type === ACKNOWLEDGE_TYPES.release || type === ACKNOWLEDGE_TYPES.reject)) {
+      this.#endStopped(range)
+      return
+    }
     // A delivery that the worker returned without starting it normally does not count towards the delivery limit. It counts only
     // if the worker gave a reason, which blames the record, and the queue has a dead-letter topic. A record is thus never dropped
     // because of unstarted deliveries.
@@ -967,6 +980,12 @@ export class DeliveryWindow {
     else this.#retryAfter(available, Math.max(1, delayMs))
   }
 
+  #endStopped(span: OffsetSpan): void {
+    this.#ports.onLockEnded?.(span, 'unused')
+    this.#cancelReplaced(span)
+    this.#ports.onStopped?.(span)
+  }
+
   #cancelReplaced(span: OffsetSpan): void {
     this.#counts.cancelledCount += sizeOf(span)
     this.#finish(span)
@@ -977,6 +996,10 @@ export class DeliveryWindow {
    * deliveries they are marked as suspected of crashing workers.
    */
   #lose(range: RecordRange, backoffMs: number, reason: string): void {
+    if (range.isStopped) {
+      this.#endStopped(range)
+      return
+    }
     const limit = this.#ports.config().deliveryCountLimit
     const isSuspect =
       range.deliveryCount >= Math.min(throttleThreshold(limit), limit - 1, SUSPECT_DELIVERY_MAX)

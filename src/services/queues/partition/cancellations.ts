@@ -102,18 +102,22 @@ export class Cancellations {
   }
 
   /**
-   * Call it in the same turn as the cancellation.
+   * Notes that a request has cancelled a job, or has stopped a running one. Call it in the same turn.
    *
    * @param requestId - 0 if the request has no ID.
    * @param index - The job's position among the request's `count` jobs.
    */
-  add(offset: number, requester: Requester, requestId: number, index: number, count: number): void {
-    const { groupId, partition, config } = this.#owner
+  noteServed(requestId: number, index: number, count: number): void {
     if (requestId !== 0) {
       const [startId, nowMs] = [requestId + 2 * index, this.#ports.clock.monotonicMs()]
       if (index === 0 || !this.#requestTimes.delete(startId - 1)) this.#requestTimes.set(startId, nowMs)
       if (index < count - 1) this.#requestTimes.set(startId + 1, nowMs)
     }
+  }
+
+  /** Call it in the same turn as the job ends. @param requesters - Those with whose rights its outcome may be written. */
+  add(offset: number, requesters = this.#owner.consumers()): void {
+    const { groupId, partition, config } = this.#owner
     if (!config().storesOutcomes) return
     if (this.#unreported.packedBytes < UNREPORTED_BYTES_MAX) this.#unreported.set(spanOf(offset), true)
     else if (!this.#hasOverflowed) {
@@ -125,7 +129,7 @@ export class Cancellations {
         partition: partition.index,
       })
     }
-    this.#isAuthorized ||= mayWriteOutcomes(this.#ports, groupId, [requester])
+    this.#isAuthorized ||= mayWriteOutcomes(this.#ports, groupId, requesters)
   }
 
   /** Starts writing the missing outcomes, unless a write or a retry is pending. */

@@ -26,8 +26,8 @@ export interface JobSource extends ReadAheadSource {
    * @returns False if the job names are still being read from the log.
    */
   readonly applyNames: () => Promise<boolean>
-  /** Called in the same turn as a cancellation. */
-  readonly onCancelled: (offset: number) => void
+  /** Called in the same turn as a cancellation. A running job has not ended yet. */
+  readonly onCancelled: (offset: number, hasEnded: boolean) => void
 }
 
 /** The result of changing one job. Its message holds only the cause, without a "Cannot …" prefix. */
@@ -53,12 +53,21 @@ export class JobChanges {
     this.#source = source
   }
 
-  async cancel(offset: number): Promise<Outcome> {
+  async cancel(offset: number, stopsRunning: boolean): Promise<Outcome> {
     const record = await this.#findRecord(offset)
+    if (
+      stopsRunning &&
+      !('error' in record) &&
+      this.#source.window.ranges.find(offset)?.state === RecordState.ACQUIRED
+    ) {
+      this.#source.window.stopLocked(offset)
+      this.#source.onCancelled(offset, false)
+      return DONE
+    }
     const job = 'error' in record ? record : this.#findJob(record)
     if ('error' in job) return job
     if (this.#source.window.cancelJob(offset)) {
-      this.#source.onCancelled(offset)
+      this.#source.onCancelled(offset, true)
       return DONE
     }
     return failure(

@@ -186,6 +186,9 @@ export class SharePartition {
         freeRetryCount: () => options.budgets.retries.freeCount,
         timesBudget: options.budgets.times,
         onLockEnded: (span, end, dueMs) => this.#attempts.end(span, end, dueMs),
+        onStopped: ({ startOffset, endOffset }) => {
+          for (let offset = startOffset; offset < endOffset; offset++) this.#cancellations.add(offset)
+        },
       },
       options.nextOffset,
       options.ranges,
@@ -345,6 +348,21 @@ export class SharePartition {
   /** The number of records, in any state, that are suspected of crashing workers. */
   get suspectCount(): number {
     return this.#window.ranges.suspectCount
+  }
+
+  /** The member's locked records that users have cancelled. */
+  stoppedOf(
+    memberId: string,
+  ): { topicId: string; partition: number; firstOffset: number; lastOffset: number }[] {
+    const { topicId, index: partition } = this.#options.partition
+    return (this.#window.ranges.stoppedCount === 0 ? [] : this.locksOf(memberId))
+      .filter(({ isStopped }) => isStopped)
+      .map(({ startOffset, endOffset }) => ({
+        topicId,
+        partition,
+        firstOffset: startOffset,
+        lastOffset: endOffset - 1,
+      }))
   }
 
   locksOf(memberId: string): RecordRange[] {
@@ -530,6 +548,7 @@ export class SharePartition {
     dueMs: number | null,
     requester: Requester,
     requestId = 0,
+    stopsRunning = false,
   ): Promise<ShareFailure[]> {
     const { partition, config } = this.#options
     let hasCancelled = false as boolean
@@ -543,16 +562,19 @@ export class SharePartition {
       readUnstable: this.#readUnstable,
       stableEndOffset: () => this.#visibleEndOffset(),
       applyNames: () => this.#applyNames(),
-      onCancelled: (offset) => {
-        hasCancelled = true
-        this.#cancellations.add(offset, requester, requestId, outcomes.length, offsets.length)
+      onCancelled: (offset, hasEnded) => {
+        hasCancelled ||= hasEnded
+        this.#cancellations.noteServed(requestId, outcomes.length, offsets.length)
+        if (hasEnded) this.#cancellations.add(offset, [requester])
       },
     })
     const outcomes: ShareFailure[] = []
     this.forgetDeleted()
     try {
       for (const offset of offsets)
-        outcomes.push(await (dueMs === null ? changes.cancel(offset) : changes.move(offset, dueMs)))
+        outcomes.push(
+          await (dueMs === null ? changes.cancel(offset, stopsRunning) : changes.move(offset, dueMs)),
+        )
       for (const [index, isServed] of this.#cancellations.findServed(requestId, offsets.length).entries())
         if (isServed) outcomes[index] = { error: 'NONE', message: null }
     } finally {

@@ -80,7 +80,15 @@ export async function handleShareAcknowledge(
     currentLeader: leaderHint(services, hints, result, result.error),
   }))
   const acquisitionLockTimeoutMs = shares.configOf(session.groupId).lockDurationMs
-  return { errorCode: errorCode('NONE'), acquisitionLockTimeoutMs, responses, nodeEndpoints: hints.endpoints }
+  const asked = request.topics.length === 0 ? shares.partitionsOf(session.groupId) : []
+  const stopped = asked.flatMap((each) => each.stoppedOf(session.memberId))
+  return {
+    errorCode: errorCode('NONE'),
+    acquisitionLockTimeoutMs,
+    responses,
+    nodeEndpoints: hints.endpoints,
+    stopped,
+  }
 }
 
 /** The response of either API to a request that fails as a whole. */

@@ -242,13 +242,13 @@ export class StoredState {
 
   /**
    * Exports the state for another cluster. A locked record becomes available, and its interrupted delivery does not count. A
-   * locked job that a newer job of the same name has replaced becomes finished.
+   * locked job that is cancelled, or that a newer job of its name has replaced, becomes finished.
    */
   toDelivery(): Required<QueueDelivery> {
     const { nextOffset, deadLetteredCount } = this.#head
     const { ranges: stored, marks } = this.#ranges.toStored()
     const ranges = stored
-      .filter((range) => !isReplaced(range))
+      .filter((range) => !isReplaced(range) && !range.isStopped)
       .map(({ startOffset, endOffset, state, deliveryCount, dueMs, isSuspect, isMoved }) => {
         const range = { startOffset, endOffset, state, deliveryCount, dueMs, isSuspect, isMoved }
         return state === RecordState.ACQUIRED
@@ -431,7 +431,7 @@ export class StoredState {
 
 function rangesOf(delivery: QueueDelivery): RecordRanges {
   const ranges = new RecordRanges(undefined, retriesOf(delivery))
-  for (const range of delivery.ranges) ranges.set({ ...range, memberId: '', reason: '' })
+  for (const range of delivery.ranges) ranges.set({ ...range, isStopped: false, memberId: '', reason: '' })
   return ranges
 }
 
