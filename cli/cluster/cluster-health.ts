@@ -18,6 +18,7 @@ import {
   printRows,
   type Column,
 } from '../terminal/output.ts'
+import { withHeldKeys } from '../../src/health/queue-held-keys.ts'
 import { findStuckTransactions, STATE_TOPIC } from '../../src/health/stuck-transactions.ts'
 import { printable, type Style } from '../terminal/terminal.ts'
 import { describeDisks } from '../../src/health/disk-findings.ts'
@@ -125,6 +126,7 @@ async function facts(context: Context, client: Client): Promise<HealthFacts> {
     quorum !== null && topics.some(({ name }) => name === '__consumer_offsets')
       ? await admin
           .describeQueues(null, { ...options, onIncomplete: noteGap(context) })
+          .then((all) => withHeldKeys(admin, all, options))
           .catch(async (error: unknown) => {
             // Report only a refused request here. Unavailable brokers are covered by other findings.
             if (codeOf(error).endsWith('AUTHORIZATION_FAILED') || codeOf(error) === 'CLIENT_CLUSTER_TOO_OLD')
@@ -132,16 +134,18 @@ async function facts(context: Context, client: Client): Promise<HealthFacts> {
             return undefined
           })
       : []
-  // Skip the mirrors if the key store is unavailable, which other findings report.
-  const statuses =
+  // Skip the mirrors and schedules if the key store is unavailable, which other findings report.
+  const hasKeys =
     quorum !== null &&
     topics.some(({ name, partitions }) => name === KEY_STORE_TOPIC && partitions[0]?.leader !== null)
-      ? await readMirrorStatuses(client, options).catch(async (error: unknown) => {
-          if (codeOf(error) === 'CLIENT_CLUSTER_TOO_OLD')
-            await context.err.note(`Cannot check the mirrors: ${describeError(error).message}`)
-          return null
-        })
-      : null
+  const statuses = hasKeys
+    ? await readMirrorStatuses(client, options).catch(async (error: unknown) => {
+        if (codeOf(error) === 'CLIENT_CLUSTER_TOO_OLD')
+          await context.err.note(`Cannot check the mirrors: ${describeError(error).message}`)
+        return null
+      })
+    : null
+  const schedules = hasKeys ? await client.listSchedules(options).catch(() => undefined) : []
   return {
     cluster,
     topics,
@@ -155,6 +159,7 @@ async function facts(context: Context, client: Client): Promise<HealthFacts> {
     topicConfigs,
     stuckTransactions,
     queues,
+    schedules,
     nowMs: Date.now(),
     mirrors: { statuses: statuses ?? [], nowMs: Date.now() },
   }

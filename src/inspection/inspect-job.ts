@@ -27,7 +27,7 @@ export interface JobDetails {
   readonly name: string | null
   readonly id: string | null
   readonly priority: string | null
-  /** The lower of the job's own limit and the queue's. Null if neither is known. */
+  /** The job's own limit, or else the queue's. Null if neither is known. */
   readonly deliveryLimit: number | null
   /** The worker that runs the job. Null unless the job is running and its worker is still a member of the queue. */
   readonly worker: GroupMember | null
@@ -87,9 +87,6 @@ export async function inspectJob(
   const identity = { ...place, timestamp, name }
   const reports =
     queue.settings.outcomes === true ? await findReports(requests, groupId, identity, options) : NO_REPORTS
-  const limits = [queue.settings, attemptsOf(record?.headers ?? [])].flatMap(
-    ({ deliveryLimit }) => deliveryLimit ?? [],
-  )
   return {
     queue,
     job,
@@ -98,9 +95,10 @@ export async function inspectJob(
     name,
     id: job?.id ?? (record && findHeader(record, DEDUPLICATION_ID_HEADER)),
     priority: priorityOf(queue, topic),
-    deliveryLimit: limits.length === 0 ? null : limits.reduce((a, b) => Math.min(a, b)),
+    deliveryLimit: attemptsOf(record?.headers ?? []).deliveryLimit ?? queue.settings.deliveryLimit ?? null,
     worker: members.find(({ memberId }) => memberId === job?.memberId) ?? null,
     acquiredMs: listed?.acquiredMs ?? null,
+    stack: listed?.stack,
     progress: reports.progress,
     outcome: job === null ? reports.outcome : null,
     waitsFor: isUnstable
@@ -195,6 +193,8 @@ function findObstacles(queue: QueueDescription, job: Job, line: readonly Job[], 
   if (urgentCount > 0) obstacles.push(`${countJobs(urgentCount)} of a higher priority`)
   if (settings.orderByKey === true && job.key !== null && !isLineKnown)
     obstacles.push('any earlier job with the same key')
+  if ((settings.keyConcurrency ?? 0) > 0 && job.key !== null && !isNamed)
+    obstacles.push(`its turn under the limit of ${countJobs(settings.keyConcurrency!)} of a key at once`)
   if ((own?.inFlight ?? 0) >= (settings.inFlightMax ?? Infinity))
     obstacles.push(`the limit of ${countJobs(settings.inFlightMax!)} in flight in its partition`)
   if ((settings.rateLimit ?? 0) > 0)

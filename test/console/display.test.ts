@@ -48,5 +48,5 @@ it.each([
 ])('a reset to %s %s stays within the log', async (kind, argument, offset) => {
   const admin = { listOffsets: async () => [{ offset: null }] }
   const partitions = [{ topic: 't', partition: 0, committed: 20, startOffset: 10, endOffset: 50 }]
-  expect(await planReset(admin, partitions, kind, argument)).toMatchObject([{ offset }])
+  expect(await planReset({ admin: () => admin }, partitions, kind, argument)).toMatchObject([{ offset }])
 })

@@ -8,7 +8,7 @@ import {
   JOB_STATES,
   LISTED_JOBS_MAX,
 } from '../../protocol/messages/queue-jobs.ts'
-import { checkList, checkOptions, checkPartitions, INT64_MAX, oneOf } from '../check-options.ts'
+import { checkList, checkOptions, checkPartitions, flag, INT64_MAX, oneOf } from '../check-options.ts'
 import { brokerError, ClientError } from '../client-error.ts'
 import type { TopicPartition } from '../cluster/topic-info.ts'
 import { dueMsOf } from '../producer/job-options.ts'
@@ -16,6 +16,7 @@ import { listOffsets } from './admin-records.ts'
 import { wholeNumber } from '../client-options.ts'
 import { byPlace, describeShareGroup, forEachGroup } from './admin-groups.ts'
 import type {
+  CancelJobOptions,
   CancelledJobs,
   Job,
   JobSelection,
@@ -37,6 +38,12 @@ interface Call {
   readonly groupId: string
   readonly attempted: string
   readonly options: AdminOptions
+}
+
+interface JobExtras {
+  readonly acquiredMs: number | null
+  /** Only with a limit of 1. */
+  readonly stack: string | undefined
 }
 
 interface Tally {
@@ -81,36 +88,35 @@ export async function listJobs(
   return jobs
 }
 
-/** Reads one page of jobs from a partition's leader, with the extra field `acquiredMs`. The CLI and the console use it. */
+/** Reads one page of jobs from a partition's leader, with the fields of `JobExtras`. The CLI and the console use it. */
 export async function readJobsFrom(
   requests: AdminRequests,
   groupId: string,
   { topic, partition, offset: fromOffset }: QueueOffset,
   limit: number,
   options: AdminOptions,
-): Promise<(Job & { readonly acquiredMs: number | null })[]> {
+): Promise<(Job & JobExtras)[]> {
   const call = { requests, groupId, attempted: `Cannot read a job of queue '${groupId}'`, options }
   const states = STATES.reduce((bits, name) => bits | JOB_STATES[name], 0)
-  const { jobs, acquiredTimes } = await readPage(call, { topic, partition }, { fromOffset, states, limit })
-  return jobs.map((job, index) => ({ ...job, acquiredMs: acquiredTimes[index]! || null }))
+  const { jobs, extras } = await readPage(call, { topic, partition }, { fromOffset, states, limit })
+  return jobs.map((job, index) => ({ ...job, ...extras[index]! }))
 }
 
 export function cancelJob(
   requests: AdminRequests,
   groupId: string,
   job: QueueOffset,
-  options: AdminOptions,
+  options: CancelJobOptions,
 ): Promise<boolean> {
   const attempted = `Cannot cancel a job of queue '${groupId}'`
-  checkOptions('the options of cancelJob', options, ADMIN_OPTIONS)
+  checkOptions('the options of cancelJob', options, { ...ADMIN_OPTIONS, running: true })
+  const stopsRunning = flag('running', options.running ?? false)
   checkList(attempted, [groupId], 'emails')
   checkJob(attempted, job)
   const { topic, partition, offset } = job
-  const { random } = requests.cluster.ports
-  // The ID lets a retry succeed if the response to a cancellation was lost.
-  const requestId = random.below(2 ** 31) * 2 ** 21 + random.below(2 ** 21) + 1
+  const requestId = newRequestId(requests)
   return callLeader(requests, job, attempted, options, async (link, timeoutMs) => {
-    const request = { groupId, topicName: topic, partition, offset, requestId }
+    const request = { groupId, topicName: topic, partition, offset, requestId, stopsRunning }
     const { errorCode: code, errorMessage } = await link.request('CancelJob', request, {
       signal: options.signal,
       timeoutMs,
@@ -206,46 +212,49 @@ async function cancelSelection(call: Call, names: JobSelection['states'], tally:
   }
 }
 
-/**
- * Cancels jobs in one partition. A retry sends only the jobs without an outcome, so that jobs already cancelled are not reported
- * as missing.
- */
-function cancelOffsets(
+/** Cancels jobs in one partition. Each retry repeats the whole request, because its ID refers to the jobs by their positions. */
+async function cancelOffsets(
   { requests, groupId, attempted, options }: Call,
   { topic, partition }: TopicPartition,
   offsets: readonly number[],
   tally: Tally,
 ): Promise<void> {
-  const left = new Set(offsets)
-  return callLeader(requests, { topic, partition }, attempted, options, async (link, timeoutMs) => {
-    const request = {
-      groupId,
-      topicName: topic,
-      partition,
-      action: JOB_ACTIONS.cancel,
-      dueMs: 0,
-      offsets: [...left],
-    }
+  const request = {
+    groupId,
+    topicName: topic,
+    partition,
+    action: JOB_ACTIONS.cancel,
+    dueMs: 0,
+    offsets,
+    requestId: newRequestId(requests),
+  }
+  const cancelled = new Set<number>()
+  const others = new Map<number, 'missing' | 'started'>()
+  await callLeader(requests, { topic, partition }, attempted, options, async (link, timeoutMs) => {
     const response = await link.request('ChangeJobs', request, { signal: options.signal, timeoutMs })
     let failure: { errorCode: number; errorMessage: string | null } | undefined
-    for (const [index, offset] of request.offsets.entries()) {
+    for (const [index, offset] of offsets.entries()) {
       const result = response.results[index] ?? response
-      if (result.errorCode === 0) tally.cancelledCount++
-      else if (result.errorCode === errorCode('OFFSET_OUT_OF_RANGE'))
-        tally.missing.push({ topic, partition, offset })
-      else if (result.errorCode === errorCode('INVALID_RECORD_STATE'))
-        tally.started.push({ topic, partition, offset })
-      else {
-        failure ??= result
-        continue
-      }
-      left.delete(offset)
+      if (result.errorCode === 0) cancelled.add(offset)
+      else if (cancelled.has(offset) || others.has(offset)) continue
+      else if (result.errorCode === errorCode('OFFSET_OUT_OF_RANGE')) others.set(offset, 'missing')
+      else if (result.errorCode === errorCode('INVALID_RECORD_STATE')) others.set(offset, 'started')
+      else failure ??= result
     }
     if (failure === undefined) return
-    const context =
-      tally.cancelledCount === 0 ? attempted : `${attempted} after cancelling ${tally.cancelledCount}`
+    const count = tally.cancelledCount + cancelled.size
+    const context = count === 0 ? attempted : `${attempted} after cancelling ${count}`
     throw brokerError(context, failure.errorCode, failure.errorMessage, { topic, partition })
   })
+  tally.cancelledCount += cancelled.size
+  for (const [offset, kind] of others)
+    if (!cancelled.has(offset)) tally[kind].push({ topic, partition, offset })
+}
+
+/** An ID with which a retry finds out what a request has cancelled, if the response was lost. */
+function newRequestId({ cluster }: AdminRequests): number {
+  const { random } = cluster.ports
+  return random.below(2 ** 31) * 2 ** 21 + random.below(2 ** 21) + 1
 }
 
 async function partitionsOf({ requests, attempted, groupId, options }: Call): Promise<QueuePartition[]> {
@@ -261,7 +270,7 @@ async function readPage(
   { requests, groupId, attempted, options }: Call,
   location: TopicPartition,
   query: { readonly fromOffset: number; readonly states: number; readonly limit: number },
-): Promise<{ jobs: Job[]; acquiredTimes: number[]; nextOffset: number }> {
+): Promise<{ jobs: Job[]; extras: JobExtras[]; nextOffset: number }> {
   const request = { groupId, topicName: location.topic, partition: location.partition, ...query }
   const page = await callLeader(requests, location, attempted, options, async (link, timeoutMs) => {
     const response = await link.request('ListJobs', request, { signal: options.signal, timeoutMs })
@@ -269,9 +278,9 @@ async function readPage(
       throw brokerError(attempted, response.errorCode, response.errorMessage, location)
     return response
   })
-  const acquiredTimes: number[] = []
-  const jobs = page.jobs.map(({ state, dueMs, memberId, id, error, acquiredMs, ...job }): Job => {
-    acquiredTimes.push(acquiredMs)
+  const extras: JobExtras[] = []
+  const jobs = page.jobs.map(({ state, dueMs, memberId, id, error, acquiredMs, stack, ...job }): Job => {
+    extras.push({ acquiredMs: acquiredMs || null, stack: stack || undefined })
     return {
       ...location,
       ...job,
@@ -282,7 +291,7 @@ async function readPage(
       ...(error !== '' && { error }),
     }
   })
-  return { jobs, acquiredTimes, nextOffset: page.nextOffset }
+  return { jobs, extras, nextOffset: page.nextOffset }
 }
 
 function checkJob(attempted: string, job: QueueOffset): void {

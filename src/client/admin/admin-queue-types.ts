@@ -28,7 +28,7 @@ export interface JobCounts {
   readonly expired?: number
   /** Cancelled so far. */
   readonly cancelled?: number
-  /** Waiting behind another job of their key, with `orderByKey`. */
+  /** Waiting behind another job of their key, with `orderByKey` or `keyConcurrency`. */
   readonly blocked?: number
 }
 
@@ -193,4 +193,10 @@ export interface RedriveOptions extends DeadLetterOptions {
   readonly topic?: string | undefined
   /** The fencing token of the current holder of the destination topic's `fencing.lock`. It replaces the original record's token. */
   readonly token?: number | undefined
+}
+
+/** Options of `cancelJob`. */
+export interface CancelJobOptions extends AdminOptions {
+  /** Also stops the job if it is running: its handler's signal aborts, and it is not retried. Default false. */
+  readonly running?: boolean | undefined
 }

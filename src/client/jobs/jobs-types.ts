@@ -1,7 +1,9 @@
 /** The arguments and results of `client.jobs()`. */
-import type { JobState, NewQueue } from '../admin/admin-queue-types.ts'
+import type { DeadLetter, JobState, NewQueue } from '../admin/admin-queue-types.ts'
+import type { AdminOptions } from '../admin/admin-types.ts'
 import type { Delivery, HeadersInput } from '../producer/producer-options.ts'
 import type { QueueOutcome, QueueRecord, QueueRunOptions } from '../queue/queue-options.ts'
+import type { ScheduleDescription, StoredScheduleDetails } from '../schedule/schedule-types.ts'
 import type { Deserializer, Serializer } from '../serde.ts'
 
 /**
@@ -15,7 +17,7 @@ export interface JobsSettings<V = unknown> extends NewQueue {
   /**
    * Where a name is unique: in the whole `queue` (default), or within its `priority`. With `queue`, two processes that add a name at
    * different priorities at the same moment may both add a job. With `priority`, adding a named job needs no right to read, and a queue
-   * with `orderByKey` takes a `key` at any priority, and orders it only within that one.
+   * with `orderByKey` or `keyConcurrency` takes a `key` at any priority, and orders or limits it only within that one.
    */
   readonly nameScope?: 'priority' | 'queue' | undefined
   /**
@@ -39,7 +41,7 @@ export interface AddJobOptions {
   /** One of the queue's `priorities`. Default `normal`. */
   readonly priority?: string | undefined
   /**
-   * Chooses the partition and, with `orderByKey`, the jobs that this one waits for. Such a queue takes a key only at the priority
+   * Chooses the partition and, with `orderByKey` or `keyConcurrency`, the jobs that this one waits for. Such a queue takes a key only at the priority
    * `normal`; see `nameScope`. A job has a name or a key, not both.
    */
   readonly key?: string | undefined
@@ -47,7 +49,7 @@ export interface AddJobOptions {
   readonly id?: string | undefined
   /** The job is delivered no earlier than this: a `Date`, or ms since the Unix epoch. It needs a Millrace broker. */
   readonly notBefore?: number | Date | undefined
-  /** The attempts of this job, within the queue's `deliveryLimit`. Crashes follow the queue's settings. */
+  /** The attempts of this job, up to 100, in place of the queue's `deliveryLimit`. Crashes follow the queue's settings. */
   readonly deliveryLimit?: number | undefined
   /** The delay before this job's first retry, in ms. It doubles with each attempt. Default: the queue's. */
   readonly retryBackoffMs?: number | undefined
@@ -58,8 +60,12 @@ export interface AddJobOptions {
   readonly signal?: AbortSignal | undefined
 }
 
-/** The options of the job that `Jobs.schedule` adds at each tick. Its `key` defaults to the schedule's name. */
+/** The options of the job that a schedule adds at each tick. Its `key` defaults to the schedule's name, and with `setSchedule` needs `overlap: 'allow'`. */
 export type ScheduledJobOptions = Omit<AddJobOptions, 'name' | 'ifExists' | 'id' | 'notBefore' | 'signal'>
+
+/** A stored schedule, from `Jobs.listSchedules`. */
+export interface StoredSchedule<V = unknown>
+  extends StoredScheduleDetails, JobValue<V>, Pick<ScheduleDescription, 'name' | 'lastTickMs'> {}
 
 /** A job that is stored. With `duplicate`, it is the earlier job that has the name or the ID. */
 export interface AddedJob<R = unknown> extends Delivery {
@@ -95,6 +101,12 @@ export interface NamedJobOptions {
   readonly timeoutMs?: number | undefined
 }
 
+/** Options of `Jobs.cancel`. */
+export interface CancelNamedJobOptions extends NamedJobOptions {
+  /** Also stops the job if it is running: its handler's signal aborts, and it is not retried. Default false. */
+  readonly running?: boolean | undefined
+}
+
 /** Options of `Jobs.get`. */
 export interface GetJobOptions extends NamedJobOptions {
   /** Whether an unfinished job comes with its `value`, which needs the right to read its topic. Default false. */
@@ -124,6 +136,25 @@ export interface ListedJob<V = unknown>
   readonly key: string | null
   /** The `id` with which it was added. */
   readonly id?: string
+}
+
+/** A job that has failed for good, from `Jobs.deadLetters`. Its `partition` and `offset` are those in the dead-letter topic. */
+export interface FailedJob<V = unknown>
+  extends
+    JobValue<V>,
+    Omit<DeadLetter, 'key' | 'value' | 'name'>,
+    Pick<ListedJob, 'name' | 'key' | 'priority'> {}
+
+/** Options of `Jobs.drain`. */
+export interface DrainOptions extends AdminOptions {
+  /** Whether delayed jobs and those that wait for a retry are cancelled too. Default false. */
+  readonly delayed?: boolean | undefined
+}
+
+/** Options of `Jobs.untilIdle`. Its `timeoutMs` limits the whole wait. */
+export interface IdleOptions extends AdminOptions {
+  /** Whether it also waits for delayed jobs and retries. Default true. */
+  readonly delayed?: boolean | undefined
 }
 
 /** The jobs of all priorities by state, from `Jobs.counts`. */
@@ -180,7 +211,7 @@ export interface RunningJob<V = unknown> extends QueueRecord<string | null, V> {
 
 /** The second argument of a `JobHandler`. */
 export interface JobContext {
-  /** Aborts when the worker no longer holds the job's lock. */
+  /** Aborts at a timeout, when the job is cancelled, and when the worker loses the job's lock. */
   readonly signal: AbortSignal
   /**
    * Stores a JSON value as the job's progress, in a queue with `outcomes`. Of rapid calls, only the last may be stored. The promise

@@ -2,9 +2,9 @@
 import { groupBy } from '../../base/group-by.ts'
 import { JOB_STATES, NO_JOB } from '../../protocol/messages/queue-jobs.ts'
 import { isOlderJob, outcomeKey, type StoredOutcome } from '../../records/job-outcomes.ts'
-import { cancelJob, cancelJobs } from '../admin/admin-jobs.ts'
+import { cancelJob, cancelJobs, moveJob } from '../admin/admin-jobs.ts'
 import type { JobState } from '../admin/admin-queue-types.ts'
-import { brokerError } from '../client-error.ts'
+import { brokerError, ClientError } from '../client-error.ts'
 import { errorCode } from '../../protocol/errors.ts'
 import type { TopicPartition } from '../cluster/topic-info.ts'
 import { keyPartitioner } from '../producer/partitioner.ts'
@@ -83,18 +83,43 @@ async function readStatus<R>(call: NamedCall): Promise<JobStatus<R> | null> {
   })
 }
 
-export async function cancelNamedJob(call: NamedCall): Promise<boolean> {
+/** @param running - Whether to stop a running job too, also one that the name's job has replaced. */
+export async function cancelNamedJob(call: NamedCall, running = false): Promise<boolean> {
+  const hasCancelled = await cancelHolder(call, running)
+  if (!running) return hasCancelled
+  const [found] = await findAllByName(call, [{ name: call.bytes, offset: 0, findsReplaced: true }])
+  const { topic, partition, job } = found!
+  const place = { topic, partition, offset: job.pendingOffset }
+  const options = { ...call.options, running }
+  return (
+    (place.offset !== NO_JOB && (await cancelJob(call.requests, call.layout.groupId, place, options))) ||
+    hasCancelled
+  )
+}
+
+async function cancelHolder(call: NamedCall, running: boolean): Promise<boolean> {
   for (let attempt = 0; attempt < CANCEL_ATTEMPTS_MAX; attempt++) {
     const { topic, partition, job } = await findByName(call)
     if (job.offset === NO_JOB || job.state === JOB_STATES.failed) return false
     const place = { topic, partition, offset: job.offset }
-    if (await cancelJob(call.requests, call.layout.groupId, place, call.options)) return true
+    if (await cancelJob(call.requests, call.layout.groupId, place, { ...call.options, running })) return true
   }
   throw brokerError(
     call.attempted,
     errorCode('OFFSET_NOT_AVAILABLE'),
     'it is replaced again and again. Try again',
   )
+}
+
+/** @returns False unless the name's job was delayed. */
+export async function promoteNamedJob(call: NamedCall): Promise<boolean> {
+  const { topic, partition, job } = await findByName(call)
+  if (job.offset === NO_JOB || job.state !== JOB_STATES.delayed) return false
+  const place = { topic, partition, offset: job.offset }
+  return moveJob(call.requests, call.layout.groupId, place, null, call.options).catch((error: unknown) => {
+    if (error instanceof ClientError && error.code === 'INVALID_RECORD_STATE') return false
+    throw error
+  })
 }
 
 /** Finds the unfinished job with a name. The name is the job's record key, so it determines the partition. */

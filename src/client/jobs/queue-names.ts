@@ -23,6 +23,7 @@ import {
   getJob,
   guessPartition,
   isNameRunning,
+  promoteNamedJob,
   type NamedCall,
   type PlacedJob,
 } from './named-jobs.ts'
@@ -102,8 +103,12 @@ export class QueueNames {
   }
 
   /** Cancels the name's job at each priority. */
-  async cancel(call: NamedCall): Promise<boolean> {
-    return (await this.#search(call, cancelNamedJob)).includes(true)
+  async cancel(call: NamedCall, running: boolean): Promise<boolean> {
+    return (await this.#search(call, (each) => cancelNamedJob(each, running))).includes(true)
+  }
+
+  async promote(call: NamedCall): Promise<boolean> {
+    return (await this.#search(call, promoteNamedJob)).includes(true)
   }
 
   add(call: NamedCall, sender: Sender): Promise<Added> {

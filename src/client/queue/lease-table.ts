@@ -7,11 +7,14 @@
  * connection for `reconnectGraceMs`, and replicates locks so that the next leader honours them. A lease ends with the
  * broker's response, the lock's expiry, a fatal error or a shutdown.
  *
- * Invariant: an offset has at most one lease. If the worker acquires a record again, the earlier lease has lost its
- * lock. Its acknowledgement must not be sent, because the broker would apply it to the new delivery.
+ * Invariants:
+ * - An offset has at most one lease. If the worker acquires a record again, the earlier lease has lost its lock. Its
+ *   acknowledgement must not be sent, because the broker would apply it to the new delivery.
+ * - A due lease is sent within two requests. One that must go alone also waits two requests for each such lease before it.
  */
-import { ACKNOWLEDGE_TYPES, ATTEMPT_USES } from '../../protocol/messages/share-acknowledge.ts'
+import { ACKNOWLEDGE_TYPES, ATTEMPT_USES, type Delivery } from '../../protocol/messages/share-acknowledge.ts'
 import { ClientError } from '../client-error.ts'
+import { LockDoubts } from './lock-doubts.ts'
 import { partitionKey, type RecordLease, type SharePartition, type Verdict } from './record-lease.ts'
 import type { QueueOutcome } from './queue-options.ts'
 
@@ -23,6 +26,8 @@ export interface Acknowledgements {
    * lease may change before the response arrives: its handler may finish while a renewal is in flight.
    */
   readonly entries: readonly { readonly lease: RecordLease; readonly type: Verdict | 'renew' }[]
+  /** The deliveries that the worker has received, if `partition` is a doubt of `LockDoubts`. */
+  readonly received?: readonly Delivery[]
 }
 
 /** When a lock must be renewed and when it expires, on the monotonic clock. */
@@ -41,10 +46,14 @@ export interface AcknowledgementBatch {
   readonly attemptUse?: number
   readonly stackId?: number
   readonly stack?: string
+  readonly deliveryCount?: number
 }
 
 /** The most distinct stack traces that one request carries for a partition. Further records go without one. */
 const STACKS_MAX = 256
+
+/** The errors for a lock that has ended, and for an offset that a new leader does not know to have been delivered. */
+const UNKNOWN_LOCK: ReadonlySet<string> = new Set(['INVALID_RECORD_STATE', 'INVALID_REQUEST'])
 
 const OUTCOMES: Readonly<Record<Verdict, QueueOutcome>> = {
   gap: 'accepted',
@@ -54,9 +63,12 @@ const OUTCOMES: Readonly<Record<Verdict, QueueOutcome>> = {
 }
 
 export class LeaseTable {
+  readonly doubts = new LockDoubts()
   /** The unsettled leases, by partition key and first offset. */
   readonly #partitions = new Map<string, Map<number, RecordLease>>()
   readonly #onLost: (count: number, cause: Error) => void
+  /** The keys of the partitions whose last request had a lease that must go alone. */
+  readonly #sentAlone = new Set<string>()
   #count = 0
 
   constructor(onLost: (count: number, cause: Error) => void) {
@@ -94,14 +106,30 @@ export class LeaseTable {
       if (!keys.has(key)) continue
       let leases = [...byOffset.values()].filter((lease) => !lease.isHeld || lease.renewAtMs <= nowMs)
       if (leases.length === 0) continue
-      // A lease with `mustSendAlone` cannot share a request with other leases of its partition. Send one such lease
-      // only when no ordinary lease of the partition is due, so that renewals of the ordinary leases are not delayed.
+      // Leases that must go alone alternate with the ordinary ones, so that neither kind starves. Renewals go first among them.
       const batchable = leases.filter(({ mustSendAlone }) => !mustSendAlone)
-      leases = batchable.length > 0 ? batchable.sort((a, b) => a.firstOffset - b.firstOffset) : [leases[0]!]
+      const alone = batchable.length === leases.length ? [] : leases.filter((lease) => lease.mustSendAlone)
+      leases =
+        alone.length === 0 || (batchable.length > 0 && this.#sentAlone.has(key))
+          ? batchable.sort((a, b) => a.firstOffset - b.firstOffset)
+          : [alone.find(({ isHeld }) => isHeld) ?? alone[0]!]
       const entries = leases.map((lease) => ({ lease, type: lease.verdict ?? ('renew' as const) }))
       due.set(key, { partition: leases[0]!.partition, entries })
     }
+    for (const [key, partition] of this.doubts.due(keys)) {
+      const received = this.doubts.list(key, this.#partitions.get(key)?.values() ?? [])
+      due.set(key, { partition, entries: due.get(key)?.entries ?? [], received })
+    }
     return due
+  }
+
+  /** Notes that a request carries the result of `due`. */
+  noteSent(due: ReadonlyMap<string, Acknowledgements>): void {
+    for (const [key, { entries }] of due) {
+      if (entries[0]?.lease.mustSendAlone === true) this.#sentAlone.add(key)
+      else this.#sentAlone.delete(key)
+      for (const { lease, type } of entries) if (type !== 'renew') lease.sendCount++
+    }
   }
 
   /** When the next lock renewal is due in the partitions with these keys; Infinity if there is none. */
@@ -111,6 +139,11 @@ export class LeaseTable {
 
   get nextExpiryMs(): number {
     return this.#leases().reduce((earliest, lease) => Math.min(earliest, lease.expiresAtMs), Infinity)
+  }
+
+  within(key: string, { firstOffset, lastOffset }: Omit<Delivery, 'deliveryCount'>): RecordLease[] {
+    const leases = [...(this.#partitions.get(key)?.values() ?? [])]
+    return leases.filter((lease) => firstOffset <= lease.firstOffset && lease.firstOffset <= lastOffset)
   }
 
   hasAny(keys: ReadonlySet<string>): boolean {
@@ -132,7 +165,8 @@ export class LeaseTable {
    * An acknowledged lease counts as lost if its lock has expired by now. After the expiry, another worker may have
    * acquired and completed the record. The broker then reports success without applying this worker's acknowledgement.
    */
-  confirm({ entries }: Acknowledgements, times: LockTimes, nowMs: number): void {
+  confirm({ partition, entries }: Acknowledgements, times: LockTimes, nowMs: number): void {
+    this.doubts.end(partition)
     const overdue: RecordLease[] = []
     for (const { lease, type } of entries) {
       if (type === 'renew') Object.assign(lease, times, { mustSendAlone: false })
@@ -147,7 +181,8 @@ export class LeaseTable {
    * Applies an error response for one partition. After a retriable error, the acknowledgements stay due and are sent
    * again.
    */
-  fail({ entries }: Acknowledgements, error: ClientError): void {
+  fail({ partition, entries }: Acknowledgements, error: ClientError): void {
+    if (!error.retriable) this.doubts.end(partition)
     const leases = entries.map(({ lease }) => lease)
     // The broker has rejected a renewal because the group has `share.renew.acknowledge.enable=false`. No error code
     // identifies that case, only the message. The locks are still valid, so just stop renewing them.
@@ -155,10 +190,13 @@ export class LeaseTable {
       for (const lease of leases) lease.renewAtMs = Infinity
       return
     }
-    // If one lock has expired, the broker rejects all acknowledgements that the request has for that partition. Resend
-    // them one by one, so that those with valid locks succeed and their records are not delivered again.
-    if (error.code === 'INVALID_RECORD_STATE' && leases.length > 1) {
-      for (const lease of leases) lease.mustSendAlone = true
+    // If one lock is gone, the broker rejects all acknowledgements that the request has for that partition. Resend
+    // them one by one, so that those with valid locks succeed and their records are not delivered again. Verdicts
+    // that an earlier request may have applied are the likely cause, so the other leases first try again without them.
+    if (UNKNOWN_LOCK.has(error.code) && leases.length > 1) {
+      const repeated = leases.filter(({ sendCount }) => sendCount > 1)
+      for (const lease of repeated.length > 0 ? repeated : leases) lease.mustSendAlone = true
+      for (const lease of leases) lease.sendCount = 0
     } else if (!error.retriable) this.#lose(leases, error)
   }
 
@@ -176,6 +214,7 @@ export class LeaseTable {
   /** Settles all leases as lost, or only those of the partitions in `keys`. */
   loseAll(cause: Error, keys?: ReadonlySet<string>): void {
     this.#lose(this.#leases(keys), cause)
+    this.doubts.clear(keys)
   }
 
   #leases(keys?: ReadonlySet<string>): RecordLease[] {
@@ -189,6 +228,7 @@ export class LeaseTable {
     for (const lease of unsettled) {
       const { isHeld } = lease
       this.#settle(lease, 'unconfirmed')
+      this.doubts.noteLost(lease)
       if (isHeld) lease.abort(cause)
     }
     if (unsettled.length > 0) this.#onLost(unsettled.length, cause)
@@ -200,7 +240,10 @@ export class LeaseTable {
     const key = partitionKey(lease.partition)
     const byOffset = this.#partitions.get(key)!
     byOffset.delete(lease.firstOffset)
-    if (byOffset.size === 0) this.#partitions.delete(key)
+    if (byOffset.size === 0) {
+      this.#partitions.delete(key)
+      this.#sentAlone.delete(key)
+    }
     this.#count--
     lease.onSettled?.(outcome)
   }
@@ -220,11 +263,13 @@ export function acknowledgementBatches(due: Acknowledgements | undefined): Ackno
     if (isNewStack) stackIds.set(stack, stackIds.size + 1)
     const stackId = stack === '' ? undefined : stackIds.get(stack)
     const attemptUse = ATTEMPT_USES[lease.attemptUse]
+    const deliveryCount = type === 'release' ? lease.deliveryCount : 0
     const last = batches.at(-1)
     const isSame =
       last?.acknowledgeTypes[0] === ACKNOWLEDGE_TYPES[type] &&
       (last.reason ?? '') === reason &&
       last.stackId === stackId &&
+      (last.deliveryCount ?? 0) === deliveryCount &&
       (last.attemptUse ?? ATTEMPT_USES.counted) === attemptUse &&
       (last.retryAfterMs ?? null) === retryAfterMs
     if (isSame && (last.isUnstarted ?? false) === isUnstarted && last.lastOffset === firstOffset - 1)
@@ -239,6 +284,7 @@ export function acknowledgementBatches(due: Acknowledgements | undefined): Ackno
         ...(retryAfterMs === null ? {} : { retryAfterMs }),
         ...(attemptUse === ATTEMPT_USES.counted ? {} : { attemptUse }),
         ...(stackId === undefined ? {} : { stackId }),
+        ...(deliveryCount === 0 ? {} : { deliveryCount }),
         ...(isNewStack ? { stack } : {}),
       })
   }

@@ -10,7 +10,7 @@
  */
 import type { ACKNOWLEDGE_TYPES, ATTEMPT_USES } from '../../protocol/messages/share-acknowledge.ts'
 import type { TopicPartition } from '../cluster/topic-info.ts'
-import type { QueueOutcome, QueueRecord } from './queue-options.ts'
+import type { AcquiredRecord, QueueOutcome } from './queue-options.ts'
 
 export interface SharePartition extends TopicPartition {
   readonly topicId: string
@@ -29,8 +29,11 @@ export class RecordLease {
   readonly firstOffset: number
   /** The last offset of the lease. It exceeds `firstOffset` only for a range of offsets without readable records. */
   readonly lastOffset: number
+  readonly deliveryCount: number
+  /** Whether a handler has had the record. */
+  isStarted = false
   /** The record; null for a range of offsets without readable records. */
-  readonly record: QueueRecord | null
+  readonly record: AcquiredRecord | null
   /**
    * The acknowledgement type to send; null until it is decided. The handler's result usually decides it. A timeout or a
    * shutdown can decide it while the handler is still running.
@@ -58,6 +61,8 @@ export class RecordLease {
    * one by one, so that only the expired lease fails.
    */
   mustSendAlone = false
+  /** How many requests have carried the verdict without the broker refusing it. Each of them may have applied it. */
+  sendCount = 0
   /** When the lock must be renewed and when it expires, on the monotonic clock. The `LeaseTable` sets both. */
   renewAtMs = Infinity
   expiresAtMs = Infinity
@@ -75,8 +80,10 @@ export class RecordLease {
     partition: SharePartition,
     firstOffset: number,
     lastOffset: number,
-    record: QueueRecord | null,
+    record: AcquiredRecord | null,
+    deliveryCount = record?.deliveryCount ?? 0,
   ) {
+    this.deliveryCount = deliveryCount
     this.partition = partition
     this.firstOffset = firstOffset
     this.lastOffset = lastOffset

@@ -6,6 +6,7 @@ import { assessHealth, type Health } from '../../health/assess-health.ts'
 import { KEY_STORE_TOPIC, readMirrorStatuses } from '../../health/mirror-status.ts'
 import { queueTopics } from '../../queue-model/queue-topics.ts'
 import { SPACE_CONFIGS, type TopicConfigs } from '../../health/space-advice.ts'
+import { withHeldKeys } from '../../health/queue-held-keys.ts'
 import { findStuckTransactions, STATE_TOPIC } from '../../health/stuck-transactions.ts'
 import { isDenied } from '../errors.ts'
 import { describeEach } from '../session/describe-each.ts'
@@ -17,6 +18,8 @@ import { readClusterMinimum } from '../../health/upgraded-replication.ts'
 
 const QUEUE_POLL_MS = 10_000
 const MIRROR_POLL_MS = 10_000
+/** Schedules are polled rarely, because there may be thousands. */
+const SCHEDULE_POLL_MS = 60_000
 /** Transactions are polled rarely, because the check describes the producers of every partition. */
 const TRANSACTION_POLL_MS = 60_000
 /** Configs are polled rarely, because the check reads a config of every replicated topic. */
@@ -69,7 +72,8 @@ export function useFindings(cluster: ClusterDescription, topics: readonly TopicD
     queryKey: ['health-queues'],
     refetchInterval: QUEUE_POLL_MS,
     // Another finding reports a coordinator's partition that has no leader.
-    queryFn: () => admin.describeQueues(null, { ...READ, onIncomplete: () => undefined }),
+    queryFn: async () =>
+      withHeldKeys(admin, await admin.describeQueues(null, { ...READ, onIncomplete: () => undefined }), READ),
   })
   const configured = new Set(
     queues.data?.flatMap(({ groupId, settings, partitions }) =>
@@ -95,6 +99,12 @@ export function useFindings(cluster: ClusterDescription, topics: readonly TopicD
     refetchInterval: MIRROR_POLL_MS,
     queryFn: async () => ({ statuses: (await readMirrorStatuses(client, READ)) ?? [], nowMs: Date.now() }),
   })
+  const schedules = useQuery({
+    queryKey: ['health-schedules'],
+    enabled: topics.some(({ name }) => name === KEY_STORE_TOPIC),
+    refetchInterval: SCHEDULE_POLL_MS,
+    queryFn: () => client.listSchedules(READ),
+  })
   const controller = useController()
   const facts = {
     cluster,
@@ -109,6 +119,7 @@ export function useFindings(cluster: ClusterDescription, topics: readonly TopicD
     topicConfigs: queueTopicConfigs.data,
     nowMs: queues.dataUpdatedAt,
     mirrors: mirrors.data,
+    schedules: schedules.data,
     stuckTransactions: stuckTransactions.data,
   }
   const { findings, notes } = assessHealth(facts)
@@ -120,6 +131,7 @@ export function useFindings(cluster: ClusterDescription, topics: readonly TopicD
     'settings of queues': queueTopicConfigs,
     transactions: stuckTransactions,
     mirrors,
+    schedules,
   }
   const checks = Object.values(named)
   // Remember failures across retries, because a query without data clears its error during each new attempt.

@@ -14,13 +14,24 @@ interface Props {
   readonly job: QueueOffset & { readonly dueMs: number | null }
 }
 
-export function CancelForm({ groupId, job }: Props): ReactNode {
+export function CancelForm({
+  groupId,
+  job,
+  running = false,
+}: Props & { readonly running?: boolean }): ReactNode {
   const { admin } = useSession()
   const run: Run = async (options) =>
-    (await admin.cancelJob(groupId, job, options)) ? `Cancelled job ${placeText(job)}` : finished(job)
+    (await admin.cancelJob(groupId, job, { ...options, running }))
+      ? `Cancelled job ${placeText(job)}`
+      : finished(job)
   return (
-    <ActionForm submit="Cancel the job" run={run} isDestructive>
-      <Text size="sm">This queue will not run the job. Its record stays in the topic.</Text>
+    <ActionForm submit={running ? 'Stop the job' : 'Cancel the job'} run={run} isDestructive>
+      <Text size="sm">
+        {running
+          ? "This aborts the handler's signal, and the job is not retried."
+          : 'This queue will not run the job.'}{' '}
+        Its record stays in the topic.
+      </Text>
     </ActionForm>
   )
 }
@@ -42,7 +53,9 @@ export function RunNowForm({ groupId, job }: Props): ReactNode {
     (await admin.runJobNow(groupId, job, options)) ? `Job ${placeText(job)} is due now` : finished(job)
   return (
     <ActionForm submit="Run the job now" run={run}>
-      <Text size="sm">This ends the delay. A pause, a rate limit and the order of its key still apply.</Text>
+      <Text size="sm">
+        This ends the delay. A pause, a rate limit and the order or limit of its key still apply.
+      </Text>
     </ActionForm>
   )
 }

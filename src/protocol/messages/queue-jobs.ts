@@ -62,6 +62,7 @@ export const ListJobsResponse = message('ListJobsResponse', VERSION_0, {
       id: bytes({ tag: OWN_TAG_FIRST }), // the ID for deduplication; empty if it has none
       error: string({ tag: OWN_TAG_FIRST + 1 }), // why the last attempt failed; empty if that is unknown
       acquiredMs: int64({ tag: OWN_TAG_FIRST + 2 }), // wall-clock time; 0 unless the job is running, and 0 after a leader change
+      stack: string({ tag: OWN_TAG_FIRST + 3 }), // of the last failure, if the limit is 1 and the leader has it
     }),
   ),
 })
@@ -70,6 +71,7 @@ export const CancelJobRequest = message('CancelJobRequest', VERSION_0, {
   ...queuePartition,
   offset: int64(),
   requestId: int64({ tag: OWN_TAG_FIRST }), // a random safe integer, and the same in each retry, which then succeeds if an earlier attempt did; 0 for none
+  stopsRunning: bool({ tag: OWN_TAG_FIRST + 1 }), // also cancels a running job, as of the end of its lock; needs `millrace.version` 10
 })
 
 export const CancelJobResponse = message('CancelJobResponse', VERSION_0, outcome)
@@ -80,6 +82,7 @@ export const ChangeJobsRequest = message('ChangeJobsRequest', VERSION_0, {
   action: int8(),
   dueMs: int64(), // for a move: the new wall-clock due time; 0 means now
   offsets: array(int64()),
+  requestId: int64({ tag: OWN_TAG_FIRST }), // for a cancellation, as in CancelJob; each retry has the same offsets in the same order
 })
 
 export const ChangeJobsResponse = message('ChangeJobsResponse', VERSION_0, {

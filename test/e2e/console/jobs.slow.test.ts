@@ -232,6 +232,7 @@ skipUnless(program)('jobs in the console', () => {
     await submit(redrive, 'Redrive')
     expect(await describe('faxes')).toMatchObject({ depth: 122, deadLetters: 247 })
 
+    await button(page, 'Show all errors').click()
     const discard = await openAction(page, 'Discard dead letters')
     await discard.getByText('This marks 247 dead letters').waitFor()
     await submit(discard, 'Discard')

@@ -337,6 +337,21 @@ skipUnless(program)('the console on an open cluster', () => {
     expect(await client.listSchedules()).toEqual([])
   })
 
+  it("shows a stored schedule's definition and next tick", async () => {
+    const jobs = client.jobs('reports')
+    await jobs.setSchedule('yearly', { cron: '0 0 1 7 *', timeZone: 'Asia/Tokyo' }, MARKUP)
+    const page = await open('schedules')
+    await eventually(async () => (await rows(page, 'Schedules')).map((cells) => cells.slice(3, 5))).toEqual([
+      [
+        `0 0 1 7 * (Asia/Tokyo), overlap skip, priority normal: ${JSON.stringify(MARKUP)}`,
+        expect.stringContaining(String(new Date((await jobs.listSchedules())[0].nextTickMs).getFullYear())),
+      ],
+    ])
+    await submit(await openAction(page, 'Remove yearly'), 'Remove')
+    await page.getByText('No schedules yet').waitFor()
+    await jobs.destroy()
+  })
+
   it('shows the depth, locked records and dead letters of a queue, and redrives them', async () => {
     await createTopic('mail')
     await createTopic('mail.dead')
@@ -402,8 +417,12 @@ skipUnless(program)('the console on an open cluster', () => {
     await limit.getByLabel('Per').selectOption('minute')
     await submit(limit, 'Save the limit')
     expect(await settings()).toMatchObject({ paused: true, rateLimit: 30, rateLimitIntervalMs: 60_000 })
+    const keyLimit = await openAction(page, 'Key limit')
+    await keyLimit.getByLabel('Jobs of a key at once').fill('4')
+    await submit(keyLimit, 'Save the limit')
+    await page.getByText('Limit: 30 jobs per minute, 4 per key').waitFor()
     await submit(await openAction(page, 'Resume'), 'Resume the queue')
-    expect(await settings()).toMatchObject({ paused: false })
+    expect(await settings()).toMatchObject({ paused: false, keyConcurrency: 4 })
 
     await producer.send({ topic: 'reminders', value: 'call' }, { id: 'call-17' })
     await page.getByRole('radiogroup').getByText('All').click()

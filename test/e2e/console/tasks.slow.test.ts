@@ -194,12 +194,8 @@ skipUnless(program)('the console behind a port forward', () => {
     await screenshot(page, 'consumers')
     await page.getByRole('link', { name: 'workers' }).click()
     await eventually(() => stat(page, 'Lag in time')).toBe('3 h')
-    await eventually(async () =>
-      (await rows(page, 'Open transactions')).map((cells) => [cells[0], cells[1], cells[4]]).sort(),
-    ).toEqual([
-      ['billing', 'jobs-0', 'None at present'],
-      ['billing', 'jobs-1', 'Holds the group'],
-    ])
+    const effects = async () => (await column(page, 'Open transactions', 4)).join()
+    await eventually(effects).toBe('None at present,None at present')
     await screenshot(page, 'group')
     await page.getByTitle('Show jobs-0 from offset 1').click()
     await eventually(async () => (await column(page, 'Records', 4))[0]).toBe('poison')
@@ -217,6 +213,10 @@ skipUnless(program)('the console behind a port forward', () => {
     const other = await openAction(page, 'Reset jobs-1')
     await eventually(() => rows(page, 'Preview')).toEqual([['jobs', '1', '1', '3', '+2', '0']])
     await submit(other, 'Cancel')
+    const consumer = client.consumer({ group: 'workers', topics: ['jobs'] })
+    onTestFinished(() => consumer.close())
+    void consumer.run(() => undefined)
+    await eventually(effects).toBe('Holds the group,Holds the group')
     await button(page, 'Abort billing').first().click()
     await submit(page.getByRole('dialog'), 'Abort')
     await page.getByRole('region', { name: 'Open transactions' }).waitFor({ state: 'detached' })

@@ -1,15 +1,17 @@
 /**
  * The stack traces of one share partition's failed records, from their acknowledgement until their copy to the dead-letter topic.
- * They are not stored, so a record that the next leader copies has none.
+ * Those of the last retries are kept too, for lists of jobs. None is stored, so a record that the next leader copies has none.
  */
 import { STACK_LENGTH_MAX } from '../../../base/stack-text.ts'
-import { findSpan, hasFailed } from '../../../queue-model/record-ranges.ts'
+import { hasFailed } from '../../../queue-model/record-ranges.ts'
 import type { AcknowledgementBatch } from '../delivery/acknowledgements.ts'
 import type { DeliveryWindow } from '../delivery/delivery-window.ts'
 
 /** The memory for the stack traces of all share partitions of a broker. Further records fail without one. */
 export const BROKER_STACK_BYTES_MAX = 16 * 2 ** 20
 const ENTRY_BYTES = 64
+/** The most retries of a partition with a stack trace. All partitions' retries together leave half of the memory to dead letters. */
+const RETRIES_MAX = 1000
 
 interface SharedStack {
   readonly text: string
@@ -20,6 +22,8 @@ export class FailureStacks {
   readonly #window: Pick<DeliveryWindow, 'ranges'>
   readonly #budget: { freeBytes: number }
   readonly #byOffset = new Map<number, SharedStack>()
+  /** The offsets in `#byOffset` that had a retry left, oldest first. They may have ended since. */
+  readonly #retries = new Set<number>()
   readonly #byText = new Map<string, SharedStack>()
 
   constructor(window: Pick<DeliveryWindow, 'ranges'>, budget: { freeBytes: number }) {
@@ -27,32 +31,54 @@ export class FailureStacks {
     this.#budget = budget
   }
 
+  /** The stack trace of the failure that has ended a record. One of an earlier attempt does not count. */
   find(offset: number): string | undefined {
+    return this.#retries.has(offset) ? undefined : this.findLast(offset)
+  }
+
+  /** The stack trace of the last failure that had one. */
+  findLast(offset: number): string | undefined {
     return this.#byOffset.get(offset)?.text
   }
 
-  /** Keeps the stack traces of the records that these batches have just failed for good. */
+  /** Keeps the stack traces of the records that these batches have just failed. */
   add(batches: readonly AcknowledgementBatch[]): void {
-    if (this.#window.ranges.deadLetterCount === 0) return
     const texts = new Map<number, string>()
     for (const { firstOffset, lastOffset, stackId = 0, stack = '' } of batches) {
       if (stackId !== 0 && stack !== '' && stack.length <= STACK_LENGTH_MAX) texts.set(stackId, stack)
       const text = texts.get(stackId)
       if (text === undefined) continue
-      const ranges = this.#window.ranges.within({ startOffset: firstOffset, endOffset: lastOffset + 1 })
-      for (const { startOffset, endOffset } of ranges.filter(hasFailed))
-        for (let offset = startOffset; offset < endOffset; offset++) this.#keep(offset, text)
+      for (
+        let offset = Math.max(firstOffset, this.#window.ranges.startOffset);
+        offset <= lastOffset;
+        offset++
+      ) {
+        const range = this.#window.ranges.find(offset)
+        if (this.#retries.has(offset)) this.#forget(offset)
+        if (range === null) continue
+        if (hasFailed(range)) this.#keep(offset, text)
+        else this.#keepRetry(offset, text)
+      }
     }
   }
 
-  /** Forgets the stack traces of the records that no longer wait for their copy. */
+  /** Forgets the stack traces of the records that have ended. */
   prune(): void {
     for (const offset of this.#byOffset.keys())
-      if (findSpan(this.#window.ranges.all, offset) === null) this.#forget(offset)
+      if (this.#window.ranges.find(offset) === null) this.#forget(offset)
   }
 
   clear(): void {
     for (const offset of this.#byOffset.keys()) this.#forget(offset)
+  }
+
+  #keepRetry(offset: number, text: string): void {
+    const isFull = (): boolean =>
+      this.#retries.size >= RETRIES_MAX || this.#budget.freeBytes < BROKER_STACK_BYTES_MAX / 2
+    if (isFull() && this.#retries.size > 0) this.#forget(this.#retries.values().next().value!)
+    if (isFull()) return
+    this.#keep(offset, text)
+    this.#retries.add(offset)
   }
 
   #keep(offset: number, text: string): void {
@@ -67,6 +93,7 @@ export class FailureStacks {
   #forget(offset: number): void {
     const shared = this.#byOffset.get(offset)!
     this.#byOffset.delete(offset)
+    this.#retries.delete(offset)
     if (--shared.recordCount === 0) this.#byText.delete(shared.text)
     this.#budget.freeBytes += bytesOf(shared)
   }

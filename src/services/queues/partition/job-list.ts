@@ -2,6 +2,7 @@
 import type { ResponseOf } from '../../../protocol/apis.ts'
 import { JOB_PREVIEW_BYTES, JOB_STATES } from '../../../protocol/messages/queue-jobs.ts'
 import { DEDUPLICATION_ID_HEADER, ID_BYTES_MAX } from '../../../records/record-ids.ts'
+import type { FailureStacks } from './failure-stacks.ts'
 import type { ForeignRedrives } from './foreign-redrives.ts'
 import type { DeliveryWindow } from '../delivery/delivery-window.ts'
 import { indexAfter, RecordState } from '../../../queue-model/record-ranges.ts'
@@ -37,7 +38,9 @@ export async function listJobs(
     read,
     endOffset,
     redrives,
+    stacks,
   }: {
+    readonly stacks: FailureStacks
     readonly redrives: ForeignRedrives
     readonly window: DeliveryWindow
     readonly read: ReadBatches
@@ -78,6 +81,7 @@ export async function listJobs(
           memberId,
           id,
           error,
+          stack: (limit === 1 ? stacks.findLast(offset) : undefined) ?? '',
           acquiredMs: Math.floor(window.findAcquiredMs(offset) ?? 0),
           ...contents,
         })

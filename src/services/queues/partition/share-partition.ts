@@ -11,11 +11,14 @@ import { Alarm } from '../../../base/alarm.ts'
 import { within } from '../../../base/wait.ts'
 import type { AcknowledgementBatch, ShareFailure } from '../delivery/acknowledgements.ts'
 import type { SpanPorts } from '../delivery/delay-spans.ts'
+import { findUnreceived } from '../delivery/unreceived.ts'
+import type { Delivery } from '../../../protocol/messages/share-acknowledge.ts'
 import { DeliveryWindow } from '../delivery/delivery-window.ts'
 import {
   findSpan,
   RANGE_BYTES,
   RecordState,
+  spanOf,
   SUSPECT,
   type RecordRange,
 } from '../../../queue-model/record-ranges.ts'
@@ -31,6 +34,7 @@ import {
   Acquisition,
   batchesOf,
   hasRecordsToDeliver,
+  learnKeys,
   loadCodecs,
   type AcquireRequest,
 } from './acquisition.ts'
@@ -154,10 +158,13 @@ export class SharePartition {
    * concurrent ones would all read the same batches.
    */
   #lastAcquisition: Promise<unknown> = Promise.resolve()
+  /** The acquisitions whose locks are neither delivered nor cancelled yet. */
+  readonly #unsent = new Set<Acquisition>()
   #bytesPerRecord: number | null = null
   /** Whether the last acquisition reached its limit of reads before it found a record. */
   #hasStoppedEarly = false
   #wakeCount = 0
+  #keyConcurrency: number
   #wasUsed = true
   /** The packed retries that are charged to the broker's budget. */
   #chargedCount = 0
@@ -179,6 +186,9 @@ export class SharePartition {
         freeRetryCount: () => options.budgets.retries.freeCount,
         timesBudget: options.budgets.times,
         onLockEnded: (span, end, dueMs) => this.#attempts.end(span, end, dueMs),
+        onStopped: ({ startOffset, endOffset }) => {
+          for (let offset = startOffset; offset < endOffset; offset++) this.#cancellations.add(offset)
+        },
       },
       options.nextOffset,
       options.ranges,
@@ -190,6 +200,7 @@ export class SharePartition {
     this.#ports = ports
     this.#options = options
     this.#window = window
+    this.#keyConcurrency = config().keyConcurrency
     this.#cache = new BatchCache(options.budgets.batches, ports.codecs, (offset, dueMs) =>
       window.isUnfinished(offset, dueMs),
     )
@@ -300,6 +311,16 @@ export class SharePartition {
     return this.#gate.isOpen() && this.#hasUnlockedRecords()
   }
 
+  /** Whether a record that has waited is ready. */
+  get hasDue(): boolean {
+    return (this.#window.deliverable?.dueCount ?? 0) > 0
+  }
+
+  /** Whether a new record may be ready. */
+  get hasNew(): boolean {
+    return this.#window.countNew(this.#visibleEndOffset()) > 0
+  }
+
   /** Whether records are ready, and only the rate limit holds them back. */
   get awaitsPermits(): boolean {
     return !this.#gate.isOpen() && !this.#options.config().isPaused && this.#hasUnlockedRecords()
@@ -320,13 +341,28 @@ export class SharePartition {
     return (
       this.#window.ranges.memoryBytes +
       this.#window.spans.all.length * RANGE_BYTES +
-      (this.#window.order?.memoryBytes ?? 0)
+      ((this.#window.order ?? this.#window.limit)?.memoryBytes ?? 0)
     )
   }
 
   /** The number of records, in any state, that are suspected of crashing workers. */
   get suspectCount(): number {
     return this.#window.ranges.suspectCount
+  }
+
+  /** The member's locked records that users have cancelled. */
+  stoppedOf(
+    memberId: string,
+  ): { topicId: string; partition: number; firstOffset: number; lastOffset: number }[] {
+    const { topicId, index: partition } = this.#options.partition
+    return (this.#window.ranges.stoppedCount === 0 ? [] : this.locksOf(memberId))
+      .filter(({ isStopped }) => isStopped)
+      .map(({ startOffset, endOffset }) => ({
+        topicId,
+        partition,
+        firstOffset: startOffset,
+        lastOffset: endOffset - 1,
+      }))
   }
 
   locksOf(memberId: string): RecordRange[] {
@@ -348,6 +384,12 @@ export class SharePartition {
   /** Called for each request that uses the partition. */
   use(consumer: Requester | null): void {
     this.#wasUsed = true
+    const { keyConcurrency } = this.#options.config()
+    if (keyConcurrency !== this.#keyConcurrency) {
+      // Another limit makes the parked records due.
+      this.#keyConcurrency = keyConcurrency
+      this.#followUp()
+    }
     if (consumer === null) return
     this.#deadLetters.noteConsumer(consumer)
     this.#deadLetters.start()
@@ -381,13 +423,28 @@ export class SharePartition {
   }
 
   /** Restarts the locks of a committed acquisition. @returns The ranges that may be sent. */
-  deliver({ ranges }: Acquisition): RecordRange[] {
-    return this.#window.confirm(ranges)
+  deliver(acquisition: Acquisition): RecordRange[] {
+    this.#unsent.delete(acquisition)
+    return this.#window.confirm(acquisition.ranges)
   }
 
-  cancel({ ranges }: Acquisition): void {
-    this.#window.cancel(ranges)
+  cancel(acquisition: Acquisition): void {
+    this.#unsent.delete(acquisition)
+    this.#window.cancel(acquisition.ranges)
     this.#changed()
+  }
+
+  /**
+   * Ends the locks that a member never got, without counting their deliveries. A fetch of its earlier session cancels its own, and
+   * would otherwise cancel the next delivery of those records.
+   */
+  takeBackUnreceived(memberId: string, received: readonly Delivery[]): void {
+    const unsent = [...this.#unsent].flatMap(({ ranges }) =>
+      ranges.map((range) => ({ ...range, firstOffset: range.startOffset, lastOffset: range.endOffset - 1 })),
+    )
+    const unreceived = findUnreceived(this.locksOf(memberId), [...received, ...unsent])
+    this.#window.cancel(unreceived)
+    if (unreceived.length > 0) this.#changed()
   }
 
   /** Applies a member's acknowledgements at once. The caller must `commit` before it reports success. */
@@ -423,7 +480,7 @@ export class SharePartition {
   listJobs(query: JobQuery): Promise<JobPage | null> {
     const source = { window: this.#window, read: this.#readBatches, endOffset: this.#visibleEndOffset() }
     return listJobs(
-      { ...source, redrives: this.#options.redrives },
+      { ...source, redrives: this.#options.redrives, stacks: this.#stacks },
       {
         ...query,
         fromOffset: Math.max(query.fromOffset, this.#options.partition.startOffset),
@@ -482,7 +539,7 @@ export class SharePartition {
    *
    * @param dueMs - Wall clock; null cancels.
    * @param requester - The outcomes of cancelled jobs are written with this requester's permissions.
-   * @param requestId - Identifies a request to cancel one job across its retries.
+   * @param requestId - Identifies a request to cancel jobs across its retries.
    * @returns One outcome for each offset.
    * @throws {LogError | FileError | RecordError}
    */
@@ -491,6 +548,7 @@ export class SharePartition {
     dueMs: number | null,
     requester: Requester,
     requestId = 0,
+    stopsRunning = false,
   ): Promise<ShareFailure[]> {
     const { partition, config } = this.#options
     let hasCancelled = false as boolean
@@ -504,18 +562,21 @@ export class SharePartition {
       readUnstable: this.#readUnstable,
       stableEndOffset: () => this.#visibleEndOffset(),
       applyNames: () => this.#applyNames(),
-      onCancelled: (offset) => {
-        hasCancelled = true
-        this.#cancellations.add(offset, requester, requestId)
+      onCancelled: (offset, hasEnded) => {
+        hasCancelled ||= hasEnded
+        this.#cancellations.noteServed(requestId, outcomes.length, offsets.length)
+        if (hasEnded) this.#cancellations.add(offset, [requester])
       },
     })
     const outcomes: ShareFailure[] = []
     this.forgetDeleted()
     try {
-      for (const offset of offsets) {
-        const outcome = await (dueMs === null ? changes.cancel(offset) : changes.move(offset, dueMs))
-        outcomes.push(this.#cancellations.hasServed(requestId) ? { error: 'NONE', message: null } : outcome)
-      }
+      for (const offset of offsets)
+        outcomes.push(
+          await (dueMs === null ? changes.cancel(offset, stopsRunning) : changes.move(offset, dueMs)),
+        )
+      for (const [index, isServed] of this.#cancellations.findServed(requestId, offsets.length).entries())
+        if (isServed) outcomes[index] = { error: 'NONE', message: null }
     } finally {
       this.#changed()
     }
@@ -611,7 +672,7 @@ export class SharePartition {
       window.deliverable?.count(takesSuspects ? SUSPECT : RecordState.AVAILABLE) ?? 0
     if (window.expire()) this.#wake()
     this.forgetDeleted()
-    if (window.deliverable === null) await this.#readKeys()
+    if (window.unkeyedOffset !== null) await this.#readKeys()
     const source = {
       window,
       config: this.#options.config,
@@ -637,23 +698,50 @@ export class SharePartition {
     const nowMs = this.#ports.clock.wallTimeMs()
     this.#window.fetchRecordsMax = request.recordsMax
     if (this.#window.expire()) this.#wake()
+    this.#unsent.add(acquisition)
     try {
-      if (this.#window.deliverable === null) await this.#readKeys()
-      let readCount = 0
-      const readsMax = (): number => (acquisition.recordCount === 0 ? EMPTY_READS_MAX : READS_MAX)
-      while (readCount < readsMax() && (await this.#readInto(acquisition, request, readCount, nowMs)))
-        readCount++
+      if (this.#window.unkeyedOffset !== null) await this.#readKeys()
+      const newCount = this.#window.countNew(this.#visibleEndOffset())
+      const readCount = await this.#pass(acquisition, request, newCount, nowMs)
+      // The side that had the turn had no record after all, so try the other.
+      if (acquisition.recordCount === 0 && newCount > 0 && acquisition.choice.newCount < Infinity)
+        await this.#pass(acquisition, request, 0, nowMs)
+      if (acquisition.recordCount === 0 && this.#window.awaitsWrite) {
+        this.#hasStoppedEarly = true
+        await this.commit()
+      }
       // Every record read was skipped or delayed, but the log has more, so make waiting fetches try again.
-      if (readCount === EMPTY_READS_MAX && acquisition.recordCount === 0) this.#stopEarly()
-      else if (acquisition.recordCount > 0) this.#hasStoppedEarly = false
+      if (acquisition.recordCount > 0) this.#hasStoppedEarly = false
+      else if (readCount === EMPTY_READS_MAX || this.#hasStoppedEarly) this.#stopEarly()
     } catch (error) {
       // If earlier reads acquired records, deliver them and leave the error to the next fetch.
       if (acquisition.recordCount === 0) throw error
     } finally {
+      if (acquisition.recordCount === 0) this.#unsent.delete(acquisition)
       if (acquisition.recordCount === 0 && this.#window.hasChanges) void this.commit()
       this.#followUp()
     }
     return acquisition
+  }
+
+  /** Locks the records of one fair choice, in offset order. @returns The number of reads. */
+  async #pass(
+    acquisition: Acquisition,
+    request: AcquireRequest,
+    newCount: number,
+    nowMs: number,
+  ): Promise<number> {
+    const window = this.#window
+    const { nextOffset } = window
+    if (!request.takesSuspects) acquisition.begin(window.choose(request.recordsMax, newCount))
+    let readCount = 0
+    const readsMax = (): number => (acquisition.recordCount === 0 ? EMPTY_READS_MAX : READS_MAX)
+    while (readCount < readsMax() && (await this.#readInto(acquisition, request, readCount, nowMs)))
+      readCount++
+    // If the log held only records that must wait, the new side has had its turn.
+    const wasSearched = acquisition.choice.takenNewCount === 0 && window.nextOffset > nextOffset
+    if (!request.takesSuspects) window.settle(acquisition.choice, newCount > 0 && !wasSearched && this.hasNew)
+    return readCount
   }
 
   /** @returns False if there is nothing more to read. */
@@ -668,6 +756,7 @@ export class SharePartition {
     let offset = acquisition.readOffset
     while (offset !== null && acquisition.takeCached(offset, nowMs)) offset = acquisition.readOffset
     if (offset === null || offset >= this.#visibleEndOffset()) return false
+    if (offset >= this.#window.nextOffset && this.#window.awaitsWrite) return false
     const recordCount = Math.min(request.recordsMax - acquisition.recordCount, this.#window.freeLockCount)
     const expectedBytes =
       this.#bytesPerRecord === null
@@ -718,20 +807,25 @@ export class SharePartition {
     }
   }
 
-  /** Reads the keys that key ordering still needs. A record that was deleted from the log is treated as having no key. */
+  /** Reads the keys that key ordering or the limit for each key still needs. A record that was deleted from the log is treated as having no key. */
   async #readKeys(): Promise<void> {
     this.forgetDeleted()
     let slice: Awaited<ReturnType<ReadBatches>> = null
     let [readOffset, readCount] = [0, 0]
-    while (readCount <= READS_MAX) {
-      const { order } = this.#window
-      const offset = order?.unkeyedOffset ?? null
-      if (order === null || offset === null) return
+    const window = this.#window
+    while (readCount <= READS_MAX && !window.awaitsWrite) {
+      const { order, unkeyedOffset: offset } = window
+      if (offset === null) return
       const isRead = slice !== null && readOffset <= offset && offset < slice.endOffset
       const batch = isRead ? findSpan(slice!.batches, offset) : this.#cache.find(offset)
-      if (batch?.has(offset) === true) order.learn(offset, batch.recordAt(batch.indexOf(offset)).key)
-      else if (isRead || offset < this.#options.partition.startOffset) order.learn(offset, null)
-      else {
+      if (batch?.has(offset) === true) {
+        if (order !== null) order.learn(offset, batch.recordAt(batch.indexOf(offset)).key)
+        // A batch from the cache may lack some of its records.
+        else learnKeys(window, batch.isWhole ? batch : spanOf(offset), batch)
+      } else if (isRead || offset < this.#options.partition.startOffset) {
+        if (order !== null) order.learn(offset, null)
+        else window.learnKeys(spanOf(offset), () => null, 0)
+      } else {
         readCount++
         slice = await this.#readBatches((readOffset = offset), READ_BYTES_MIN)
         if (slice === null) return
@@ -807,7 +901,10 @@ export class SharePartition {
       deadLetteredCount: this.#deadLetters.copiedCount,
       deadLetterError: this.#deadLetters.error,
       counts: this.#window.counts,
-      keyOrder: this.#window.order?.report ?? NOTHING_BLOCKED,
+      keyOrder: this.#window.order?.report ?? {
+        ...NOTHING_BLOCKED,
+        blockedCount: this.#window.limit?.parkedCount ?? 0,
+      },
       reachedLimit: (this.#reportedLimit = this.#findLimit()),
       attempts: this.#attempts.take(),
       cancellations: this.#cancellations.toStored(),

@@ -9,6 +9,7 @@ import { GROUP_DENIED, TOPIC_DENIED } from '../../../broker/handlers/rule.ts'
 import type { Access } from '../../../broker/authorization/authorizer.ts'
 import type { RequestContext } from '../../../broker/services.ts'
 import { ZERO_UUID } from '../../../bytes/uuid.ts'
+import { isVersionFinalized, STOPPED_JOBS_LEVEL } from '../../../metadata/features.ts'
 import { isCopy } from '../../../metadata/mirrored-topics.ts'
 import type { RequestOf, ResponseInputOf } from '../../../protocol/apis.ts'
 import { errorCode } from '../../../protocol/errors.ts'
@@ -194,10 +195,16 @@ async function handleCancelJob(
     const message = 'Cannot cancel the job: requestId must be within ±(2^53 - 1)'
     return responseOf({ error: 'INVALID_REQUEST', message })
   }
+  if (request.stopsRunning && !isVersionFinalized(services.image(), STOPPED_JOBS_LEVEL)) {
+    const message = `Cannot cancel a running job: it needs feature level ${STOPPED_JOBS_LEVEL}. Upgrade all brokers, and finalize the upgrade`
+    return responseOf({ error: 'POLICY_VIOLATION', message })
+  }
   const refusal = findRefusal(services, request, 'cancel the job')
   if (refusal !== null) return responseOf(refusal)
   return withPartition(services, request, async (source) =>
-    responseOf((await source.changeJobs([request.offset], null, context, request.requestId))[0]!),
+    responseOf(
+      (await source.changeJobs([request.offset], null, context, request.requestId, request.stopsRunning))[0]!,
+    ),
   )
 }
 
@@ -206,21 +213,26 @@ async function handleChangeJobs(
   request: RequestOf<'ChangeJobs'>,
   context: RequestContext,
 ): Promise<Response> {
-  const { action, offsets, dueMs } = request
+  const { action, offsets, dueMs, requestId } = request
   const isMove = action === JOB_ACTIONS.move
   if (
     (!isMove && action !== JOB_ACTIONS.cancel) ||
-    offsets.length > (isMove ? 1 : CHANGED_JOBS_MAX) ||
+    offsets.length > (isMove && dueMs !== 0 ? 1 : CHANGED_JOBS_MAX) ||
     dueMs < 0 ||
     !Number.isSafeInteger(dueMs)
   ) {
-    const message = `Cannot change the jobs: expected up to ${CHANGED_JOBS_MAX} jobs to cancel, or one job and a time to move it to`
+    const message = `Cannot change the jobs: expected up to ${CHANGED_JOBS_MAX} jobs to cancel or to run now, or one job and a time to move it to`
+    return responseOf({ error: 'INVALID_REQUEST', message })
+  }
+  // The partition derives two IDs for each job from the request's.
+  if (!Number.isSafeInteger(Math.abs(requestId) + 2 * offsets.length)) {
+    const message = 'Cannot change the jobs: requestId must be within ±2^52'
     return responseOf({ error: 'INVALID_REQUEST', message })
   }
   const refusal = findRefusal(services, request, isMove ? 'move the job' : 'cancel the jobs')
   if (refusal !== null) return responseOf(refusal)
   return withPartition(services, request, async (source) => {
-    const outcomes = await source.changeJobs(offsets, isMove ? dueMs : null, context)
+    const outcomes = await source.changeJobs(offsets, isMove ? dueMs : null, context, isMove ? 0 : requestId)
     const results = outcomes.map(({ error, message }) => ({
       errorCode: errorCode(error),
       errorMessage: message,

@@ -17,6 +17,7 @@ import { GROUP_BUGS } from './groups.ts'
 import { GROUP_RUN_BUGS } from './group-run.ts'
 import { KEY_BUGS } from './keys.ts'
 import { JOB_TOPIC_BUGS } from './job-topics.ts'
+import { SCHEDULE_BUGS } from './schedules.ts'
 import { KEY_CONDITION_BUGS } from './key-conditions.ts'
 import { LOG_CONTENT_BUGS } from './log-content.ts'
 import { LOG_BUGS } from './log.ts'
@@ -42,6 +43,7 @@ import { COPY_BUGS } from './copies.ts'
 import { LOOK_AHEAD_BUGS } from './look-ahead.ts'
 import { MIRROR_BUGS } from './mirror.ts'
 import { NAMED_JOB_BUGS } from './named-jobs.ts'
+import { QUEUE_WORKER_BUGS } from './queue-workers.ts'
 
 export const PLANTED_BUGS: readonly PlantedBug[] = [
   ...REPLICATION_BUGS,
@@ -77,7 +79,9 @@ export const PLANTED_BUGS: readonly PlantedBug[] = [
   ...KEY_BUGS,
   ...KEY_CONDITION_BUGS,
   ...JOB_TOPIC_BUGS,
+  ...SCHEDULE_BUGS,
   ...NAMED_JOB_BUGS,
+  ...QUEUE_WORKER_BUGS,
   ...SCHEMA_BUGS,
   ...CLIENT_BUGS,
   ...CLIENT_CLUSTER_BUGS,
