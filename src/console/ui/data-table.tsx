@@ -50,7 +50,7 @@ export function numberColumn<T>(
 ): Column<T> {
   return {
     title,
-    width: 'minmax(96px, 0.7fr)',
+    width: 'minmax(var(--number-width, 96px), 0.7fr)',
     isNumeric: true,
     cell: (row) => format(valueOf(row)),
     sortBy: valueOf,

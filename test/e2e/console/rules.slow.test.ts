@@ -4,6 +4,7 @@ import { Client, RejectError, silentLogger } from '../../../src/index.ts'
 import { adminOptions } from '../../../src/node/test-security.ts'
 import { apis } from '../../../src/protocol/apis.ts'
 import { BrokerProcess } from '../../support/broker-process.ts'
+import { until } from '../../support/cluster-processes.ts'
 import { skipUnless } from '../../support/programs.ts'
 import { secureSetup } from '../../support/secure-setup.ts'
 import { temporaryDirectory } from '../../support/temp-directory.ts'
@@ -51,7 +52,7 @@ function dropChanges(keys) {
   const { send } = WebSocket.prototype
   globalThis.droppedChanges = []
   WebSocket.prototype.send = function (bytes) {
-    const key = new DataView(bytes.buffer, bytes.byteOffset).getInt16(4)
+    const key = new DataView(bytes.buffer, bytes.byteOffset).getInt16(0)
     const text = new TextDecoder().decode(bytes)
     const isChange =
       keys.includes(key) ||
@@ -142,13 +143,13 @@ skipUnless(program)("the console's rules", () => {
     await admin.alterGroupOffsets('billing', [{ topic: 'orders', partition: 0, offset: 1 }])
     const mail = client.jobs('mail', { partitions: 1 })
     await Promise.all([mail.add('bad'), mail.add('bad')])
-    await mail.add('later', { name: 'reminder', delayMs: 86_400_000 })
+    await mail.add('later', { name: 'reminder', notBefore: new Date(Date.now() + 86_400_000) })
     const stop = new AbortController()
     const worker = mail.run(() => Promise.reject(new RejectError('declined')), {
       signal: stop.signal,
       onError() {},
     })
-    await eventually(async () => (await mail.counts()).deadLetters).toBe(2)
+    await until('the jobs are dead letters', async () => (await mail.counts()).deadLetters === 2)
     stop.abort()
     await worker
     await client.schemas().register('orders-audit', { type: 'AVRO', schema: '["string"]' })
