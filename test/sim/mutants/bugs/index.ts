@@ -22,6 +22,7 @@ import { KEY_CONDITION_BUGS } from './key-conditions.ts'
 import { LOG_CONTENT_BUGS } from './log-content.ts'
 import { LOG_BUGS } from './log.ts'
 import { LOG_TRANSACTION_BUGS } from './log-transactions.ts'
+import { QUEUE_ATTEMPT_BUGS } from './queue-attempts.ts'
 import { QUEUE_CONTROL_BUGS } from './queue-controls.ts'
 import { QUEUE_SETUP_BUGS } from './queue-setup.ts'
 import { RAFT_BUGS } from './raft.ts'
@@ -73,6 +74,7 @@ export const PLANTED_BUGS: readonly PlantedBug[] = [
   ...COMMIT_POINT_BUGS,
   ...GROUP_BUGS,
   ...SHARE_GROUP_BUGS,
+  ...QUEUE_ATTEMPT_BUGS,
   ...QUEUE_CONTROL_BUGS,
   ...QUEUE_SETUP_BUGS,
   ...TRANSACTION_COORDINATOR_BUGS,

@@ -198,8 +198,8 @@ export const SHARE_GROUP_BUGS: readonly PlantedBug[] = [
   {
     id: 'share-delivered-before-commit',
     file: 'src/services/queues/requests/share-fetch.ts',
-    find: "(await source.commit()) === 'NONE'",
-    replace: '(source.commit(), true)',
+    find: 'const error = await source.commit()',
+    replace: "const error = (source.commit(), 'NONE' as ShareFailure['error'])",
     what: 'records are delivered before their locks are stored, so a replaced leader still delivers',
     breaks: ['Q2', 'Q3', 'Q4'],
     scenarios: [],
@@ -240,8 +240,8 @@ export const SHARE_GROUP_BUGS: readonly PlantedBug[] = [
   {
     id: 'share-limit-off-by-one',
     file: WINDOW,
-    find: 'range.deliveryCount >= config().deliveryCountLimit',
-    replace: 'range.deliveryCount > config().deliveryCountLimit',
+    find: 'range.deliveryCount >= limit',
+    replace: 'range.deliveryCount > limit',
     what: 'a record is delivered once more than the limit allows',
     breaks: ['Q4'],
     scenarios: [],

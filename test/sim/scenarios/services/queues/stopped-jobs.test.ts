@@ -46,7 +46,7 @@ const ENDINGS = {
 }
 
 it.each(Object.keys(ENDINGS).flatMap((ending) => [1, 3].map((deliveryLimit) => [ending, deliveryLimit])))(
-  'J25: a stopped job whose handler %s ends as cancelled, with a limit of %i',
+  'J22: a stopped job whose handler %s ends as cancelled, with a limit of %i',
   async (ending, deliveryLimit) => {
     let isAborted = false
     const { world, jobs, starts, stop, state, expectEnd } = await start(
@@ -77,7 +77,7 @@ it('a handler that never takes its signal completes', async () => {
   await expectEnd('completed')
 })
 
-it.each(['worker', 'leader'])('J25: a stopped job is not retried after a crash of its %s', async (victim) => {
+it.each(['worker', 'leader'])('J22: a stopped job is not retried after a crash of its %s', async (victim) => {
   const { world, starts, stop, work, expectEnd } = await start((_, { signal }) => aborted(signal), {
     brokers: 3,
   })
