@@ -26,7 +26,7 @@ it('Q15: no record waits for more than a few rounds, although each response has 
     for (let index = 0; index < dueCount; index++) makeDue(firstDue + index)
     ranges.set(plainRange({ startOffset: firstNew, endOffset: firstNew + NEW_COUNT }, AVAILABLE))
     while (takenCount < 1000) {
-      const wantedCount = 1 + random.below(Math.min(wantedMax, dueCount))
+      const wantedCount = Math.min(dueCount, run % 2 === 0 ? wantedMax : 1 + random.below(wantedMax))
       const choice = fair.choose(ranges, wantedCount, NEW_COUNT - newCount, Infinity)
       const taken: number[] = []
       for (

@@ -19,13 +19,12 @@ const LATE_MS = 50
 async function play(world, { throttledCount, concurrency, retryOf, partitionOf, onProgress }) {
   const jobsOf = (kind, length) =>
     Array.from({ length }, (_, index) => ({ value: kind, partition: partitionOf(kind, index) }))
-  const sleep = (ms) => new Promise((resolve) => world.cluster.simulation.schedule(ms, 'a job', resolve))
   const [starts, dueTimes, seenNew] = [[], new Map(), new Set()]
   const handler = async ({ partition, offset, value }) => {
     const [name, isNew] = [`${partition}@${offset}`, value.startsWith('new')]
     starts.push({ name, isNew, atMs: world.nowMs(), dueMs: dueTimes.get(name) })
     if (isNew) seenNew.add(name)
-    await sleep(10)
+    await world.mirrors.sleep(10)
     if (isNew) return
     const retry = retryOf()
     dueTimes.set(name, world.nowMs() + retry.afterMs)
