@@ -25,6 +25,8 @@ import { Scheduler, SEND_TIMEOUT_MS, type Reading } from '../schedule/scheduler.
 /** How often a worker without the rights checks them again. It is also the longest pause after a failure. */
 const RECHECK_MS = 10_000
 const RETRY_MS = 500
+/** Lets the worker connect first, in case the broker has few connections left for its address. */
+const START_MS = 1000
 
 export interface QueueParts {
   readonly requests: AdminRequests
@@ -51,6 +53,7 @@ export class StoredSchedules {
   async run(signal: AbortSignal): Promise<void> {
     const { cluster } = this.#parts.requests
     const { clock } = cluster.ports
+    await sleep(clock, START_MS, signal)
     for (let failureCount = 0; !signal.aborted && !cluster.isClosed;) {
       let waitMs = RECHECK_MS
       try {
