@@ -351,8 +351,8 @@ describe('a running worker', () => {
     expect(Math.max(...waits)).toBeLessThan(10)
     sent.length = 0
     await world.pass(10_000)
-    expect(new Set(sent)).toEqual(new Set(['ShareFetch', 'ShareGroupHeartbeat']))
-    expect(sent.length).toBeLessThanOrEqual(20 * brokers + 3)
+    expect(new Set(sent)).toEqual(new Set(['ShareFetch', 'ShareGroupHeartbeat', 'WatchKeys']))
+    expect(sent.length).toBeLessThanOrEqual(20 * brokers + 3 + 2)
   })
 })
 
