@@ -120,8 +120,7 @@ export class HandlerPool<K, V> {
     this.#callOwner = {
       isHeld,
       onResultWait: (call, isHopeless) => {
-        if (this.#returnsParents || (isHopeless && this.#cancelParentWait !== null))
-          this.#returnIfParent(call)
+        if (this.#returnsParents || isHopeless) this.#returnIfParent(call)
       },
     }
     this.#onStuck = onStuck
@@ -388,6 +387,14 @@ export class HandlerPool<K, V> {
       if (call.isOverruled) this.#releaseInterrupted(call)
       else lease.finish('accept')
     } catch (thrown) {
+      // An application that shuts down may close a handle or a client before the handlers that use it have ended.
+      if (
+        this.#cancelParentWait !== null &&
+        this.brokerPostpones &&
+        thrown instanceof ClientError &&
+        thrown.code === 'CLIENT_CLOSED'
+      )
+        call.interruption ??= { cause: 'parent', error: thrown }
       // The lease then has its verdict, so the error is not reported.
       if (call.isOverruled) this.#releaseInterrupted(call)
       const retry = thrown instanceof RetryError ? thrown : null
@@ -453,9 +460,11 @@ export class HandlerPool<K, V> {
     const { lease } = call
     call.interruption ??= interruption
     if (!lease.isHeld) return
-    if (!keepsKey || this.settings.limitsKeys !== true || lease.record!.key === null)
-      this.#releaseInterrupted(call)
-    else if (lease.reason !== KEY_HELD) {
+    const { key, headers } = lease.record!
+    // A named job has its name in place of a key. A cancelled one keeps that name taken.
+    const hasKey = this.settings.limitsKeys === true && key !== null && jobNameOf(headers) === null
+    if (!keepsKey || !(hasKey || call.interruption.cause === 'cancel')) this.#releaseInterrupted(call)
+    else if (hasKey && lease.reason !== KEY_HELD) {
       lease.reason = KEY_HELD
       if (lease.renewAtMs !== Infinity) lease.renewAtMs = 0
       this.#onProgress()
@@ -465,7 +474,9 @@ export class HandlerPool<K, V> {
 
   #releaseInterrupted({ lease, interruption }: HandlerCall): void {
     const { cause, error } = interruption!
-    if (cause === 'parent') lease.finish('release', error.message, 0, 'unused')
+    // A worker that has not stopped yet would get the job again at once.
+    if (cause === 'parent')
+      lease.finish('release', error.message, this.#cancelParentWait === null ? null : 0, 'unused')
     else this.#retry(lease, cause === 'timeout' ? error.message : reasonOf(error))
   }
 

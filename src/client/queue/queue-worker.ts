@@ -291,12 +291,13 @@ export class QueueWorker<K, V> {
       return cluster.nodes.has(leaderId) ? leaderId : NO_LEADER
     }
     const isStopping = this.#stopping.signal.aborted
-    const partitions = (isStopping ? [] : this.#assignment).flatMap(({ topicId, partitions: indexes }) =>
+    const partitions = this.#assignment.flatMap(({ topicId, partitions: indexes }) =>
       indexes.map((partition) => ({ topic: known.get(topicId)?.name ?? '', topicId, partition })),
     )
-    const assigned = groupBy(partitions, leaderOf)
+    const assigned = groupBy(isStopping ? [] : partitions, leaderOf)
     this.#brokerCount = assigned.size - Number(assigned.has(NO_LEADER))
-    const leased = groupBy(this.#leases.partitions, leaderOf)
+    // A stopping worker fetches nothing more, but the response to its last fetch may be lost.
+    const leased = groupBy([...(isStopping ? partitions : []), ...this.#leases.partitions], leaderOf)
     const leaders = new Set([...assigned.keys(), ...leased.keys()])
     const isComplete = !leaders.delete(NO_LEADER)
     for (const nodeId of leaders)

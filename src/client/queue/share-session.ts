@@ -145,6 +145,8 @@ const RENEWAL_SHARE = 1 / 3
  * before the locks expire and use an attempt.
  */
 const LOST_AFTER = { share: 2 / 3, minMs: 10_000 }
+/** How long a closing session waits for a silent fetch, and then tries to tell the broker that its response is lost, in ms. */
+const CLOSING_WAIT_MS = 3000
 /** How often a session with leases asks whether their jobs were cancelled, in ms. */
 const STOP_POLL_MS = 1000
 /** The number of consecutive failures that are not logged. A few are normal during a leader election. */
@@ -233,6 +235,8 @@ export class ShareSession {
   #wasLate = false
   #isNudgeScheduled = false
   #isClosing = false
+  /** Until when a closing session tries to end its doubts, on the monotonic clock. */
+  #doubtsUntilMs = Infinity
   #resume: (() => void) | null = null
   #unwatchLink: (() => void) | null = null
 
@@ -275,6 +279,19 @@ export class ShareSession {
 
   /** Stops fetching. The session keeps renewing and acknowledging its leases until all are settled. */
   close(): void {
+    if (!this.#isClosing) {
+      const { clock } = this.#host.cluster.ports
+      this.#doubtsUntilMs = clock.monotonicMs() + CLOSING_WAIT_MS
+      const cancel = clock.after(CLOSING_WAIT_MS, () => {
+        const channel = this.#lostAfterMs < Infinity ? this.#connection?.channel : undefined
+        if (channel?.isUnresponsive === true) {
+          this.#doubtsUntilMs += CLOSING_WAIT_MS
+          channel.close('the broker does not respond')
+        }
+        this.wake()
+      })
+      void this.closed.then(cancel)
+    }
     this.#isClosing = true
     this.wake()
   }
@@ -331,7 +348,9 @@ export class ShareSession {
     for (;;) {
       // Wait for the end of the event loop turn, so that all handlers that finish in this turn share one request.
       await new Promise<void>((resolve) => clock.endOfTurn(resolve))
-      if (this.#isClosing && this.#leases.count === 0 && this.#connection === null) break
+      const hasDoubts = (): boolean =>
+        clock.monotonicMs() < this.#doubtsUntilMs && this.#leases.doubts.due(this.#ledKeys).length > 0
+      if (this.#isClosing && this.#leases.count === 0 && this.#connection === null && !hasDoubts()) break
       const startMs = clock.monotonicMs()
       this.#pollStops()
       try {

@@ -118,6 +118,9 @@ const WALL_CHECK_MS = 1000
 /** A lost delivery from this one on makes its record a suspect, however high the limit is. */
 const SUSPECT_DELIVERY_MAX = 5
 
+/** See `disconnect`. The default time to reconnect then is the default lock duration. */
+const LAST_GRACE_FACTOR = 6
+
 const LOCK_EXPIRED = 'The lock expired before the worker acknowledged the record.'
 const SESSION_ENDED = 'The worker crashed or disconnected while it held the record.'
 
@@ -168,8 +171,8 @@ export class DeliveryWindow {
   #hasOverdue = false
   /** When the locks of disconnected members end, on the monotonic clock. */
   readonly #disconnected = new Map<string, number>()
-  /** The wall-clock time at which each lock was taken; not stored. Entries for ended locks are dropped whenever the list has doubled. */
-  #acquisitions: { readonly lock: RecordRange; readonly timeMs: number }[] = []
+  /** The wall-clock time at which each lock was taken, and from which range; not stored. Entries for ended locks are dropped whenever the list has doubled. */
+  #acquisitions: { readonly lock: RecordRange; readonly source: RecordRange; readonly timeMs: number }[] = []
   #acquisitionsMax = ACQUISITIONS_MIN
   /** Whether the ranges may hold a backoff that can be packed. */
   #hasUnpacked = false
@@ -546,14 +549,17 @@ export class DeliveryWindow {
 
   /**
    * Call this for each new record that has a not-before time. If the record is delayed, the window starts tracking it and all
-   * records before it.
+   * records before it. So it does if the delay has ended unseen, while it has capacity, so that the record goes by its due time.
+   *
+   * @param addedMs - The timestamp of the record's batch.
    */
-  offer(record: DelayedRecord, nowMs: number): void {
+  offer(record: DelayedRecord, nowMs: number, addedMs = Infinity): void {
     const { offset, dueMs } = record
     if (offset < this.#nextOffset || this.isCancelled(offset)) return
     const mayStartSpan = this.#ranges.count(DELAYED) + this.#ranges.dueRangeCount >= TRACKED_DELAYS_MAX
     const isInSpan = this.spans.offer(record, nowMs, mayStartSpan)
-    if (!isInSpan && dueMs <= nowMs) return
+    const isOverdue = dueMs > addedMs && !mayStartSpan && this.#order === null
+    if (!isInSpan && dueMs <= nowMs && !isOverdue) return
     this.admit(offset)
     if (isInSpan) this.#nextOffset = offset + 1
     else this.admit(offset + 1, dueMs)
@@ -631,7 +637,7 @@ export class DeliveryWindow {
         isStopped: false,
       }
       this.#set(locked)
-      this.#noteAcquisition(locked)
+      this.#noteAcquisition(locked, range)
       acquired.push(locked)
       leftCount -= sizeOf(locked)
     }
@@ -641,10 +647,7 @@ export class DeliveryWindow {
   /** When the current holder acquired the record, by the wall clock. Null if the record is not locked, or was locked by an earlier leader. */
   findAcquiredMs(offset: number): number | null {
     if (findSpan(this.#ranges.all, offset)?.state !== ACQUIRED) return null
-    const found = this.#acquisitions.findLast(
-      ({ lock }) => lock.startOffset <= offset && offset < lock.endOffset,
-    )
-    return found?.timeMs ?? null
+    return this.#findAcquisition(offset)?.timeMs ?? null
   }
 
   /**
@@ -665,7 +668,7 @@ export class DeliveryWindow {
     for (const range of this.#stillHeld(acquired))
       if (range.isStopped) this.#endStopped(range)
       else if (isReplaced(range)) this.#cancelReplaced(range)
-      else this.#set(this.#unacquired(range))
+      else for (const part of this.#unstarted(range)) this.#set(part)
   }
 
   /** Applies the acknowledgement batches atomically: all or none. They must have passed `findBatchFailure`. Call `expire` first. */
@@ -698,14 +701,23 @@ export class DeliveryWindow {
   /**
    * Makes a disconnected member's locks expire after `reconnectMs`, unless it renews them. It cannot renew locks from a response
    * that it never received.
+   *
+   * @param mayHaveMissed - Whether its last response had records, and may be lost. A last attempt then gets more time, because its
+   *   end cannot be undone.
    */
-  disconnect(memberId: string, reconnectMs: number): void {
+  disconnect(memberId: string, reconnectMs: number, mayHaveMissed = false): void {
     // Keep the full lock if it holds a key: the handler may still be running, and must not overlap with the next record of its key.
     if (this.order !== null || this.limit !== null) return
-    const dueMs = this.#ports.clock.monotonicMs() + reconnectMs
-    for (const range of this.#ranges.all.filter((each) => each.memberId === memberId && each.dueMs > dueMs)) {
+    const { clock, config } = this.#ports
+    for (const range of this.#ranges.all.filter((each) => each.memberId === memberId)) {
+      const isLast = mayHaveMissed && range.deliveryCount >= config().deliveryCountLimit
+      const dueMs = Math.min(
+        range.dueMs,
+        clock.monotonicMs() + reconnectMs * (isLast ? LAST_GRACE_FACTOR : 1),
+      )
+      if (dueMs === range.dueMs && !isLast) continue
       this.#place({ ...range, dueMs })
-      this.#disconnected.set(memberId, dueMs)
+      this.#disconnected.set(memberId, Math.max(dueMs, this.#disconnected.get(memberId) ?? 0))
     }
   }
 
@@ -962,10 +974,26 @@ export class DeliveryWindow {
   }
 
   #takeBack(range: RecordRange): void {
-    const available = this.#unacquired(range)
     if (isReplaced(range)) this.#cancelReplaced(range)
-    else if (available.deliveryCount === 0) this.#set(available)
-    else this.#backOff(available, UNSTARTED_BACKOFF_MS)
+    else
+      for (const part of this.#unstarted(range)) {
+        if (part.deliveryCount === 0) this.#set(part)
+        else this.#backOff(part, UNSTARTED_BACKOFF_MS)
+      }
+  }
+
+  /** The parts of a locked range that no handler has had. Each returns to its side of the fair choice, which was not served after all. */
+  #unstarted(range: RecordRange): RecordRange[] {
+    const parts: RecordRange[] = []
+    const available = this.#unacquired(range)
+    for (let { startOffset } = range; startOffset < range.endOffset;) {
+      const { lock, source = available } = this.#findAcquisition(startOffset) ?? {}
+      const endOffset = Math.min(range.endOffset, lock?.endOffset ?? startOffset + 1)
+      parts.push({ ...available, startOffset, endOffset, dueMs: source.dueMs, isMoved: source.isMoved })
+      if (lock !== undefined) this.#fair.refund(source, endOffset - startOffset)
+      startOffset = endOffset
+    }
+    return parts
   }
 
   /**
@@ -1136,12 +1164,18 @@ export class DeliveryWindow {
     this.#set(plainRange(span, FINISHED))
   }
 
-  #noteAcquisition(lock: RecordRange): void {
+  #findAcquisition(
+    offset: number,
+  ): { readonly lock: RecordRange; readonly source: RecordRange; readonly timeMs: number } | undefined {
+    return this.#acquisitions.findLast(({ lock }) => lock.startOffset <= offset && offset < lock.endOffset)
+  }
+
+  #noteAcquisition(lock: RecordRange, source: RecordRange): void {
     if (this.#acquisitions.length >= this.#acquisitionsMax) {
       this.#acquisitions = this.#acquisitions.filter((one) => this.#stillHeld([one.lock]).length > 0)
       this.#acquisitionsMax = Math.max(ACQUISITIONS_MIN, 2 * this.#acquisitions.length)
     }
-    this.#acquisitions.push({ lock, timeMs: this.#ports.clock.wallTimeMs() })
+    this.#acquisitions.push({ lock, source, timeMs: this.#ports.clock.wallTimeMs() })
   }
 
   #stillHeld(acquired: readonly RecordRange[]): RecordRange[] {

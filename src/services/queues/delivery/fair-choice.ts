@@ -100,6 +100,11 @@ export class FairChoice {
     return new Choice(dueCount, newCount === 0 ? count : count - dueCount, cutMs, cutOffset)
   }
 
+  /** Notes that `count` locked records of an available range were returned unstarted. */
+  refund({ dueMs }: RecordRange, count: number): void {
+    this.#lead += dueMs === 0 ? count : -count
+  }
+
   /**
    * Accounts for a pass. A side that has nothing left keeps no claim, so it cannot save up a burst.
    *

@@ -92,8 +92,8 @@ export class ShareCoordination {
       clock,
       sessionsMax: parts.config.shareSessionsMax,
       lockDurationMs: (groupId) => this.configOf(groupId).lockDurationMs,
-      releaseLocks: (groupId, memberId, reconnectMs) => {
-        for (const each of this.partitionsOf(groupId)) each.releaseAll(memberId, reconnectMs)
+      releaseLocks: ({ groupId, memberId, mayHaveMissed = false }, reconnectMs) => {
+        for (const each of this.partitionsOf(groupId)) each.releaseAll(memberId, reconnectMs, mayHaveMissed)
       },
     })
   }

@@ -50,6 +50,8 @@ export interface ShareSession {
   readonly isOpen: boolean
   /** Whether the last response told the member that another record is blocked behind a record that it holds. */
   isAwaited?: boolean
+  /** Whether the last response had records, and no request has followed to show that it arrived. */
+  mayHaveMissed?: boolean
   /** Whether the last fetch for records has met a last attempt. The worker then prefetches nothing, so that its slots become free. */
   hasMetLastAttempt?: boolean
   /** The order of the partitions of each priority. */
@@ -68,7 +70,7 @@ export interface SessionPorts {
   readonly clock: Clock
   readonly sessionsMax: number
   readonly lockDurationMs: (groupId: string) => number
-  readonly releaseLocks: (groupId: string, memberId: string, reconnectMs: number) => void
+  readonly releaseLocks: (session: ShareSession, reconnectMs: number) => void
 }
 
 export function partitionKey(topicId: string, index: number): string {
@@ -138,6 +140,7 @@ export class ShareSessions {
       const message = `Cannot continue the share session: epoch ${epoch} is not the next. Open one with a ShareFetch of epoch 0`
       return { error: 'INVALID_SHARE_SESSION_EPOCH', message }
     }
+    entry.mayHaveMissed = false
     entry.epoch = entry.epoch === EPOCH_MAX ? 1 : entry.epoch + 1
     this.keepAlive(entry, 0)
     return entry
@@ -157,7 +160,7 @@ export class ShareSessions {
   end(session: ShareSession, reconnectMs = 0): void {
     if (!session.isOpen) return
     this.#remove(shareSessionKey(session))
-    this.#ports.releaseLocks(session.groupId, session.memberId, reconnectMs)
+    this.#ports.releaseLocks(session, reconnectMs)
   }
 
   /**

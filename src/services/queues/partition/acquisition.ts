@@ -319,7 +319,7 @@ export function admitBatch(
           window.passOver(record)
           continue
         }
-        if (honorsNotBefore && record.dueMs > 0) window.offer(record, nowMs)
+        if (honorsNotBefore && record.dueMs > 0) window.offer(record, nowMs, batch.maxTimestamp)
         if (order === null) continue
         window.admit(record.offset + 1)
         if (order.unkeyedOffset === record.offset) order.learn(record.offset, batch.recordAt(index).key)

@@ -464,8 +464,8 @@ export class SharePartition {
    * Releases all locks of a member whose session has ended.
    * @param reconnectMs - How long the member has to renew the locks from a new session before they are released.
    */
-  releaseAll(memberId: string, reconnectMs: number): void {
-    if (reconnectMs > 0) this.#window.disconnect(memberId, reconnectMs)
+  releaseAll(memberId: string, reconnectMs: number, mayHaveMissed: boolean): void {
+    if (reconnectMs > 0) this.#window.disconnect(memberId, reconnectMs, mayHaveMissed)
     else this.#window.releaseAll(memberId)
     if (this.#window.hasChanges) this.#changed()
     else this.#followUp()

@@ -91,6 +91,7 @@ export async function handleShareFetch(
   const targets = wantsRecords ? await fetchRecords(call, request, deadlineMs, () => void commit()) : []
   const acknowledged = await commit()
   for (const target of targets) deliver(call, target)
+  session.mayHaveMissed = targets.some(({ delivered }) => delivered.length > 0)
   if (request.maxWaitMs > 0 && clock.monotonicMs() >= deadlineMs && acknowledged.length === 0)
     addReplacementHints(call, targets)
   shares.sessions.keepAlive(session, 0)

@@ -86,6 +86,28 @@ describe('Q17: no attempt is used without a start while the worker lives', () =>
     expect(overlaps).toEqual([])
   })
 
+  it.each([
+    ['returns after its grace', 7000, false],
+    ['closes at once', 0, true],
+    ['closes during a short outage', 1000, true],
+  ])('when a worker loses a response and %s', async (_, outageMs, closes) => {
+    const { world, send, work, deadLetters } = await start({ deliveryLimit: 1 })
+    const [worker, broker] = [work('a', () => undefined), [world.broker(1).name]]
+    await world.run(worker.ready())
+    world.cut(broker, ['a'])
+    await send(5)
+    await world.clock.advance(100)
+    world.heal()
+    world.reset(broker, ['a'])
+    world.partition(broker, ['a'])
+    const closing = closes ? worker.close() : Promise.resolve()
+    await world.clock.advance(outageMs)
+    world.heal()
+    await world.run(closing)
+    work('b', () => undefined)
+    expect(await deadLetters()).toEqual([])
+  })
+
   it('when a response vanishes on a connection that stays open', async () => {
     const { world, send, work, deadLetters } = await start({ deliveryLimit: 1 })
     let count = 0
@@ -187,4 +209,34 @@ it('a postponement clears the suspicion of a job', async () => {
   })
   await world.clock.advance(3000)
   expect((await describeQueue()).inFlight).toBe(4)
+})
+
+it('delayed jobs that became due without a worker go by their due times', async () => {
+  const { world, client, work } = await start()
+  const jobs = client.jobs('q')
+  for (const seconds of [4, 2, 3, 1])
+    await world.run(jobs.add(seconds, { notBefore: new Date(world.clock.now() + 1000 * seconds) }))
+  await world.clock.advance(5000)
+  const ran = []
+  work('a', ({ value }) => ran.push(value), { concurrency: 1 })
+  await world.run(() => ran.length === 4)
+  expect(ran).toEqual(['1', '2', '3', '4'])
+})
+
+it('Q15: postponed jobs that are returned unstarted do not take the share of new ones', async () => {
+  const { world, send, work } = await start()
+  await send(400, 'throttled')
+  const { clock } = world.machine('a')
+  const ran = []
+  let isSlow = false
+  work('a', async ({ value }) => {
+    if (isSlow) await clock.sleep(200)
+    if (isSlow) ran.push(value)
+    if (value.startsWith('throttled')) throw new RetryError('later', { afterMs: 1, usesAttempt: false })
+  })
+  await world.clock.advance(300)
+  isSlow = true
+  await send(100)
+  await world.run(() => ran.length >= 60)
+  expect(ran.filter((value) => value.startsWith('job')).length).toBeGreaterThanOrEqual(20)
 })

@@ -6,7 +6,7 @@ import { simulate } from '../../../../../src/testing.ts'
 const NEVER = new Promise(() => undefined)
 const aborted = (signal) => new Promise((resolve) => signal.addEventListener('abort', resolve))
 
-async function start(handler, { brokers = 1, ...settings } = {}) {
+async function start(handler, { brokers = 1, handlerTimeoutMs, ...settings } = {}) {
   const world = await simulate({ brokers })
   onTestFinished(() => world.close())
   const options = { partitions: 1, outcomes: true, retryBackoffMs: 0, ...settings }
@@ -18,6 +18,7 @@ async function start(handler, { brokers = 1, ...settings } = {}) {
       .jobs('q', options)
       .run((job, context) => (starts.push(job.value), handler(job, context, world.machine(name).clock)), {
         concurrency: 1,
+        handlerTimeoutMs,
         onError: () => undefined,
       })
   await world.run(jobs.add('first', { name: 'import' }))
@@ -56,7 +57,7 @@ it.each(Object.keys(ENDINGS).flatMap((ending) => [1, 3].map((deliveryLimit) => [
         await clock.sleep(15_000)
         return ENDINGS[ending]()
       },
-      { deliveryLimit },
+      { deliveryLimit, handlerTimeoutMs: deliveryLimit === 1 ? 5000 : undefined },
     )
     await expect(world.run(jobs.cancel('import'))).rejects.toMatchObject({ code: 'INVALID_RECORD_STATE' })
     const result = jobs.result('import').catch((error) => error.state)
