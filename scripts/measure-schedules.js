@@ -31,7 +31,7 @@ await sleep(IDLE_MS)
 const { user, system } = process.cpuUsage(before)
 const idlePercent = Math.round((user + system) / IDLE_MS / 0.1) / 100
 
-startMs = Math.ceil((Date.now() + 3 * setMs + 5000) / 1000) * 1000
+startMs = Math.ceil((Date.now() + setMs + 15_000) / 1000) * 1000
 const due = new Date(startMs)
 await setAll(() => `${due.getUTCSeconds()} ${due.getUTCMinutes()} ${due.getUTCHours()} * * *`)
 while (times.length < count && Date.now() < startMs + 60_000) await sleep(100)

@@ -41,7 +41,7 @@ export interface StoredPart {
   readonly startMs: number
   /** The last tick that added no job, because an earlier job had its name or ID; or 0. */
   readonly passedMs: number
-  /** The tick that is due next, or null. Only listings use it. */
+  /** The tick that is due next, or null. It tells when to look, and never which tick to send. */
   readonly nextMs: number | null
   readonly value: Uint8Array
 }

@@ -6,6 +6,7 @@ import {
   parseScheduleState,
   scheduleKey,
   scheduleScopeOf,
+  type ScheduleState,
   type StoredPart,
 } from '../../queue-model/schedule-keys.ts'
 import { checkPermissions } from '../admin/admin-permissions.ts'
@@ -95,8 +96,7 @@ export class StoredSchedules {
   #plan(key: string, entry: KeyEntry<Uint8Array> | null): void {
     const name = key.slice(this.#prefix.length)
     try {
-      const reading = this.#readingOf(entry)
-      this.#scheduler.plan(name, reading?.ticks.after(reading.state.timeMs) ?? Infinity)
+      this.#scheduler.plan(name, dueMsOf(entry && parseScheduleState(entry.value)))
     } catch (error) {
       this.#scheduler.report(name, error)
     }
@@ -149,4 +149,12 @@ export class StoredSchedules {
     )
     return added.delivery
   }
+}
+
+/** The stored next tick saves parsing the expression. But if ticks may have been left out, a wrong clock may have chosen it. */
+function dueMsOf(state: ScheduleState | null): number {
+  if (state?.stored === undefined) return Infinity
+  const { definition, startMs, passedMs, nextMs } = state.stored
+  if (definition.missed === 'latest' && passedMs <= state.timeMs) return nextMs ?? Infinity
+  return ticksOf(definition, startMs).after(state.timeMs)
 }

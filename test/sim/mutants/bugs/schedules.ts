@@ -59,7 +59,7 @@ export const SCHEDULE_BUGS: readonly PlantedBug[] = [
     replace: 'overlap !== undefined',
     what: "a tick's job has no name",
     breaks: ['J32'],
-    ...caughtBy('J32: with overlap: skip'),
+    ...caughtBy('J32: with overlap'),
   },
   {
     id: 'skipped-tick-forgotten',
@@ -68,6 +68,6 @@ export const SCHEDULE_BUGS: readonly PlantedBug[] = [
     replace: 'stored.passedMs <= nowMs ? 0 : 0',
     what: 'a new worker sends a tick that was left out, as if it had been missed',
     breaks: ['J32'],
-    ...caughtBy('J32: with overlap: skip'),
+    ...caughtBy('J32: with overlap'),
   },
 ]
