@@ -65,7 +65,10 @@ export type ScheduledJobOptions = Omit<AddJobOptions, 'name' | 'ifExists' | 'id'
 
 /** A stored schedule, from `Jobs.listSchedules`. */
 export interface StoredSchedule<V = unknown>
-  extends StoredScheduleDetails, JobValue<V>, Pick<ScheduleDescription, 'name' | 'lastTickMs'> {}
+  extends
+    StoredScheduleDetails,
+    JobValue<V>,
+    Pick<ScheduleDescription, 'topic' | 'name' | 'lastTickMs' | 'createdMs'> {}
 
 /** A job that is stored. With `duplicate`, it is the earlier job that has the name or the ID. */
 export interface AddedJob<R = unknown> extends Delivery {

@@ -161,7 +161,7 @@ export async function withValues<V>(
   deserialize: Deserializer<V | null>,
 ): Promise<StoredSchedule<V>[]> {
   const stored: StoredSchedule<V>[] = []
-  for (const { topic: _topic, createdMs: _createdMs, value, ...rest } of schedules)
+  for (const { value, ...rest } of schedules)
     if (value !== undefined)
       stored.push({ ...(rest as StoredSchedule<V>), ...(await valueOf(lookup, { value }, deserialize)) })
   return stored

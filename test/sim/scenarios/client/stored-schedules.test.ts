@@ -217,7 +217,12 @@ describe('a stored schedule', () => {
     const [listed] = await world.run(jobs.listSchedules())
     expect(listed).toEqual({
       ...{ name: 'a/b', ...options, value: 'line\n'.repeat(20_000), jobOptions: { ...job, headers } },
-      ...{ lastTickMs: null, nextTickMs: START_MS + 60_000 },
+      ...{
+        topic: 'jobs',
+        createdMs: expect.closeTo(START_MS + 10_000, -4),
+        lastTickMs: null,
+        nextTickMs: START_MS + 60_000,
+      },
     })
     await until(110)
     expect(ticks()).toMatchObject([{ priority: 'high', key: 'ada', value: listed.value }])
