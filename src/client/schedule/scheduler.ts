@@ -31,6 +31,8 @@ const RETRY_MS = 1000
 const CLOSE_MS = 5000
 /** The ticks in progress. They share batches and commits. */
 const STEPS_MAX = 1000
+/** How long storing a tick's time may wait for the sends of other due ticks. It is far below the shortest deduplication window. */
+const DEFER_MS_MAX = 5000
 /** Searches for due schedules are a ms apart for this many schedules, which bounds their share of the CPU. */
 const SCHEDULES_PER_MS = 250
 
@@ -78,6 +80,8 @@ export class Scheduler {
   readonly #entries = new Map<string, Entry>()
   readonly #ready = new Deque<Entry>()
   readonly #steps = new Set<Promise<void>>()
+  /** The steps that have sent their tick, and let the ready ones go first. They do not count towards `STEPS_MAX`. */
+  readonly #deferred = new Deque<{ readonly untilMs: number; readonly resume: () => void }>()
   /** `#stop` ends the reads. `#abort` also ends a tick in progress. */
   readonly #stop = new AbortController()
   readonly #abort = new AbortController()
@@ -176,7 +180,15 @@ export class Scheduler {
   }
 
   #startSteps(): void {
-    while (this.#steps.size < STEPS_MAX && this.#ready.count > 0 && !this.#stop.signal.aborted) {
+    const nowMs = this.#cluster.ports.clock.monotonicMs()
+    while (this.#steps.size - this.#deferred.count < STEPS_MAX) {
+      const isReady = this.#ready.count > 0 && !this.#stop.signal.aborted
+      const oldest = this.#deferred.peek()
+      if (oldest !== undefined && (!isReady || oldest.untilMs <= nowMs)) {
+        this.#deferred.shift()!.resume()
+        continue
+      }
+      if (!isReady) return
       const step = this.#visit(this.#ready.shift()!).then(() => {
         this.#steps.delete(step)
         this.#startSteps()
@@ -234,6 +246,11 @@ export class Scheduler {
         return 0
       }
       entry.sentMs = tickMs
+      if (this.#ready.count > 0)
+        await new Promise<void>((resume) => {
+          this.#deferred.push({ untilMs: clock.monotonicMs() + DEFER_MS_MAX, resume })
+          this.#startSteps()
+        })
     }
     const nextMs = ticks.after(entry.sentMs)
     return (await this.#store(reading, { ...state, timeMs: entry.sentMs, isStart: false }, nextMs))

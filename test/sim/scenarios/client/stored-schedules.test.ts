@@ -241,6 +241,20 @@ describe('a stored schedule', () => {
     expect((await world.run(client.keys().list())).entries).toEqual([])
   })
 
+  it('J3: sends and stores each of more ticks than it handles at once', async () => {
+    const { world, jobs, work, list, until, ticks } = await start()
+    const names = Array.from({ length: 1200 }, (_, index) => `tenant-${index}`)
+    await world.run(Promise.all(names.map((name) => jobs.setSchedule(name, { cron: '* * * * *' }, null))))
+    work('a')
+    await until(65)
+    expect(
+      ticks()
+        .map(({ name }) => name)
+        .sort(),
+    ).toEqual(names.sort())
+    expect(new Set((await list()).map(({ lastTickMs }) => lastTickMs))).toEqual(new Set([START_MS + 60_000]))
+  })
+
   it('refuses bad input, and stores nothing', async () => {
     const { world, client, jobs, set, list } = await start()
     for (const [rest, message] of [
