@@ -217,7 +217,12 @@ describe('a stored schedule', () => {
     const [listed] = await world.run(jobs.listSchedules())
     expect(listed).toEqual({
       ...{ name: 'a/b', ...options, value: 'line\n'.repeat(20_000), jobOptions: { ...job, headers } },
-      ...{ lastTickMs: null, nextTickMs: START_MS + 60_000 },
+      ...{
+        topic: 'jobs',
+        createdMs: expect.closeTo(START_MS + 10_000, -4),
+        lastTickMs: null,
+        nextTickMs: START_MS + 60_000,
+      },
     })
     await until(110)
     expect(ticks()).toMatchObject([{ priority: 'high', key: 'ada', value: listed.value }])
@@ -234,6 +239,20 @@ describe('a stored schedule', () => {
     expect(await world.run(other.listSchedules())).toMatchObject([{ value: 'other' }])
     await world.run(other.destroy())
     expect((await world.run(client.keys().list())).entries).toEqual([])
+  })
+
+  it('J3: sends and stores each of more ticks than it handles at once', async () => {
+    const { world, jobs, work, list, until, ticks } = await start()
+    const names = Array.from({ length: 1200 }, (_, index) => `tenant-${index}`)
+    await world.run(Promise.all(names.map((name) => jobs.setSchedule(name, { cron: '* * * * *' }, null))))
+    work('a')
+    await until(65)
+    expect(
+      ticks()
+        .map(({ name }) => name)
+        .sort(),
+    ).toEqual(names.sort())
+    expect(new Set((await list()).map(({ lastTickMs }) => lastTickMs))).toEqual(new Set([START_MS + 60_000]))
   })
 
   it('refuses bad input, and stores nothing', async () => {
