@@ -11,6 +11,7 @@
  * - While a fetch may return a suspect, the worker holds no other record, and no other fetch may acquire one.
  * - Sessions get slots in the order in which they began to wait, so a busy broker does not starve the others.
  * - In a queue with priorities, a session gets no slots while another broker has, or may have, a more urgent record.
+ *   Nor does it while due or new jobs are behind their share, and only other brokers have those.
  * - Once suspects have taken `SUSPECTS_MS`, ready ordinary records go before further suspects, for as long as they took. For example,
  *   a suspect that took 10 s gives ordinary records precedence for the next 10 s.
  *
@@ -28,6 +29,7 @@
  */
 import { Alarm } from '../../base/alarm.ts'
 import type { Clock } from '../../env/index.ts'
+import { SideDebts, SIDES } from '../../queue-model/side-debts.ts'
 import { Urgencies } from './urgencies.ts'
 
 /**
@@ -64,6 +66,8 @@ const TURN_RECORDS_MAX = 64
  */
 const SLOW_FACTOR = 3
 const SLOW_MARGIN_MS = 5
+/** How long free slots wait for a broker that has the side which is behind its share, in ms. */
+const YIELD_MS = 50
 
 export interface SlotHost {
   /** How many more records the worker can take, for its handlers and its prefetch. */
@@ -82,6 +86,8 @@ export interface Grant {
   readonly recordsMax: number
   /** How many of those records could start at once. */
   readonly freeSlots: number
+  /** The one of `SIDES` that is behind its share. */
+  readonly wantedSide: number
   readonly isAlone: boolean
   /** The least urgent priority that the fetch may acquire. */
   readonly urgencyMax: number
@@ -103,6 +109,10 @@ export class FetchSlots {
   readonly #withSuspect = new Set<Session>()
   /** How long each session's last fetch kept its reservation of worker capacity, in ms. */
   readonly #fetchMs = new Map<Session, number>()
+  /** The bits of `SIDES` that each session's broker has ready. */
+  readonly #sides = new Map<Session, number>()
+  readonly #debts = new SideDebts()
+  #yieldUntilMs: number | null = null
   #turn: { readonly session: Session; fetchCount: number } | null = null
   #holdsSuspect = false
   #suspectSinceMs = 0
@@ -182,21 +192,28 @@ export class FetchSlots {
     }
     this.#waiting.add(session)
     let freeCount = demand - (takesSuspect ? 0 : uncheckedCount)
-    for (const { recordsMax, isAlone, endsAtMs } of this.#grants.values()) {
+    let slotCount = freeCount - this.#host.prefetchCount()
+    for (const { recordsMax, freeSlots, isAlone, endsAtMs } of this.#grants.values()) {
+      slotCount -= freeSlots
       freeCount -= isAlone ? Infinity : recordsMax
       this.#alarm.set(endsAtMs)
     }
     const isAlone =
       !prefersOthers && isEmpty && this.#grants.size === 0 && (takesSuspect || want.isOnlySession)
     if (freeCount <= 0 || this.#holdsSuspect) return null
+    const wantedSide = want.isOnlySession ? SIDES.none : this.#findWantedSide(demand)
+    if (!isIsolating && this.#yields(session, wantedSide, nowMs)) {
+      this.withdraw(session)
+      return null
+    }
     if (this.#turn !== null && this.#turn.session !== session) return null
     const queuePosition = this.#turn === null ? [...this.#waiting].indexOf(session) : 0
     if (isIsolating ? !isAlone : queuePosition >= freeCount) return null
     if (wantsTurn && queuePosition === 0 && !want.isOnlySession) this.#turn ??= { session, fetchCount: 0 }
     if (this.#turn !== null) this.#turn.fetchCount++
     const recordsMax = isAlone || this.#turn !== null ? freeCount : Math.ceil(freeCount / this.#waiting.size)
-    const freeSlots = Math.max(0, freeCount - this.#host.prefetchCount())
-    const grant = { recordsMax, freeSlots, isAlone, urgencyMax, endsAtMs: nowMs + GRANT_MS }
+    const freeSlots = Math.max(0, Math.min(recordsMax, Math.ceil((slotCount * recordsMax) / freeCount)))
+    const grant = { recordsMax, freeSlots, wantedSide, isAlone, urgencyMax, endsAtMs: nowMs + GRANT_MS }
     this.#grants.set(session, grant)
     this.#waiting.delete(session)
     // While one session has all of the worker's capacity (its turn), the waiting sessions get none. So wake them only if this
@@ -239,8 +256,39 @@ export class FetchSlots {
     this.#nextPauseMs = 0
   }
 
+  /** Records what a response had of each side, and which are still ready. Call it without counts for a session that cannot fetch. */
+  noteSides(session: Session, readySides = 0, dueCount = 0, newCount = 0): void {
+    const hasChanged = readySides !== (this.#sides.get(session) ?? 0)
+    if (readySides === 0) this.#sides.delete(session)
+    else this.#sides.set(session, readySides)
+    this.#debts.noteServed(dueCount, newCount)
+    if (hasChanged || dueCount + newCount > 0) this.#yieldUntilMs = null
+    if (hasChanged) this.#host.wake()
+  }
+
   close(): void {
     this.#alarm.clear()
+  }
+
+  /** A side may be behind by one fetch, so that fetches from several brokers still overlap. */
+  #findWantedSide(demand: number): number {
+    return this.#debts.findBehind(
+      [...this.#sides.values()].reduce((all, bits) => all | bits, 0),
+      Math.max(0, demand),
+    )
+  }
+
+  /** Whether the session leaves the free slots to those whose brokers have the side. It waits only briefly for their next response. */
+  #yields(session: Session, side: number, nowMs: number): boolean {
+    if (side === SIDES.none || ((this.#sides.get(session) ?? side) & side) !== 0) return false
+    const others = [...this.#sides].filter(
+      ([other, bits]) => (bits & side) !== 0 && !this.urgencies.assess(other).isOutranked,
+    )
+    if (others.length === 0) return false
+    this.#yieldUntilMs ??= nowMs + YIELD_MS
+    if (nowMs < this.#yieldUntilMs) this.#alarm.set(this.#yieldUntilMs)
+    else for (const [other] of others) this.noteSides(other)
+    return this.#yieldUntilMs !== null
   }
 
   #endTurn(): void {

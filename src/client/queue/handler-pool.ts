@@ -16,7 +16,6 @@
  * - The pool yields to the event loop between handlers, so handlers that never await do not block renewals,
  *   acknowledgements, timers or signals.
  */
-import { Deque } from '../../base/deque.ts'
 import { stackOf, withoutFrames } from '../../base/stack-text.ts'
 import { decodeUtf8 } from '../../bytes/utf8.ts'
 import { REASON_LENGTH_MAX } from '../../protocol/messages/share-acknowledge.ts'
@@ -36,6 +35,7 @@ import { DeserializerPending } from '../deserializer-pending.ts'
 import { AdaptivePrefetch } from './adaptive-prefetch.ts'
 import { HandlerCall, type CallOwner, type Interruption } from './handler-call.ts'
 import { RetryError } from './retry-error.ts'
+import { WaitingLeases } from './waiting-leases.ts'
 
 /**
  * How long a redelivered record waits in this worker for its timed-out handler to end, in ms. It is then released, so
@@ -78,7 +78,7 @@ export class HandlerPool<K, V> {
   readonly #cluster: Cluster
   readonly #config: WorkerConfig<K, V>
   readonly #onProgress: () => void
-  readonly #waiting = new Deque<RecordLease>()
+  readonly #waiting = new WaitingLeases()
   /** The leases that occupy a handler slot. The value is null while a deserializer is awaited. */
   readonly #running = new Map<RecordLease, HandlerCall | null>()
   readonly #slice: TimeSlice
@@ -198,10 +198,12 @@ export class HandlerPool<K, V> {
     for (const lease of leases) {
       if (this.#hasStoppedWaiting || this.#isStuck || this.#isPaused || (isTrimming && this.demand <= 0))
         lease.releaseUnstarted()
-      else if (lease.isHeld) this.#waiting.push(lease)
+      else if (lease.isHeld)
+        this.#waiting.push(lease, lease.deliveryCount >= (this.settings.deliveryLimit ?? Infinity))
     }
     if (this.#config.prefetch === null) this.adaptivePrefetch.noteAcquired(this.#heldCount)
-    this.#dispatch()
+    // Dispatch after the response's other partitions.
+    void Promise.resolve().then(() => this.#dispatch())
   }
 
   /** Aborts the handler of a job that a user has cancelled. Its record stays held, and so its name taken, until the handler ends. */

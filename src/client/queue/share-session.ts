@@ -34,7 +34,7 @@ import { hasNewLeader } from '../cluster/stale-metadata.ts'
 import type { TopicInfo } from '../cluster/topic-info.ts'
 import type { Purpose } from '../cluster/link-pool.ts'
 import { isDenial } from '../cluster/denial.ts'
-import { readAcquired, type FetchedPartition } from './acquired-records.ts'
+import { readAcquired, type Acquired, type FetchedPartition } from './acquired-records.ts'
 import type { AdaptivePrefetch } from './adaptive-prefetch.ts'
 import type { FetchSlots } from './fetch-slots.ts'
 import {
@@ -93,6 +93,7 @@ interface FetchPlan {
   readonly recordsMax: number
   readonly waitMs: number
   readonly freeSlots?: number
+  readonly wantedSide?: number
   readonly isAlone?: boolean
   readonly urgencyMax?: number
 }
@@ -402,6 +403,7 @@ export class ShareSession {
     if (plan !== URGENCY_POLL && (plan !== 'queued' || due.size > 0)) slots.withdraw(this)
     if (!mayFetch) {
       this.#host.adaptivePrefetch.allow(this, null)
+      slots.noteSides(this)
       slots.noteSuspects(this)
       slots.urgencies.noteFailure(this)
     }
@@ -512,6 +514,7 @@ export class ShareSession {
       recordsMax: maxRecords,
       waitMs: maxWaitMs,
       freeSlots = 0,
+      wantedSide = 0,
       isAlone = false,
       urgencyMax = URGENCY.noneReady,
     }: FetchPlan,
@@ -534,6 +537,7 @@ export class ShareSession {
         reconnectMs: this.#host.reconnectMs,
         urgencyMax,
         freeSlots,
+        wantedSide,
         maxWaitMs,
         minBytes: 1,
         maxBytes: FETCH_BYTES_MAX,
@@ -570,17 +574,26 @@ export class ShareSession {
     const tookMs = cluster.ports.clock.monotonicMs() - sentMs
     const isLate = tookMs >= response.acquisitionLockTimeoutMs
     const isStale = isLate && !this.#wasLate && response.backlog >= 0
+    // Decode all records first. The handlers then get them in one turn, and can start with the last attempts.
+    const decoded = new Map<string, Acquired>()
+    for (const [key, result] of results) {
+      const partition = assigned.get(key)
+      if (partition === undefined || result.errorCode !== 0 || result.acquiredRecords.length === 0) continue
+      decoded.set(key, await readAcquired(partition, result, this.#host.codecs))
+      cluster.monitor.counters.consumer.bytes += result.records.length
+    }
     for (const [key, partition] of assigned) {
       const result = results.get(key)
       const error =
         result === undefined || result.errorCode === 0
-          ? await this.#acquire(partition, result, times, response.delayTimeMs, isStale)
+          ? this.#acquire(partition, decoded.get(key), times, response.delayTimeMs, isStale)
           : this.#partitionFailed(partition, result, response.nodeEndpoints)
       if (failure === null || (error !== null && isFatal(error))) failure = error
     }
     let acquiredCount = 0
     for (const { acquiredRecords } of results.values())
       for (const { firstOffset, lastOffset } of acquiredRecords) acquiredCount += lastOffset - firstOffset + 1
+    slots.noteSides(this, response.readySides, response.dueCount, acquiredCount - response.dueCount)
     this.#isProductive = acquiredCount > 0
     if (this.#isProductive) this.#wasLate = isLate || tookMs >= this.#lostAfterMs
     this.#hasBacklog = this.#isProductive && acquiredCount >= maxRecords
@@ -612,20 +625,15 @@ export class ShareSession {
     } else if (sentMs >= this.#fetchNotBeforeMs || isFatal(failure)) this.#backOff(failure)
   }
 
-  async #acquire(
+  #acquire(
     partition: SharePartition,
-    result: FetchedPartition | undefined,
+    acquired: Acquired | undefined,
     times: LockTimes,
     brokerTimeMs: number,
     isStale: boolean,
-  ): Promise<ClientError | null> {
-    if (result === undefined || result.acquiredRecords.length === 0) {
-      this.#host.onFetched(partition, [], times, brokerTimeMs)
-      return null
-    }
-    const { leases, error } = await readAcquired(partition, result, this.#host.codecs)
+  ): ClientError | null {
+    const { leases = [], error = null } = acquired ?? {}
     if (isStale) for (const lease of leases) lease.releaseUnstarted()
-    this.#host.cluster.monitor.counters.consumer.bytes += result.records.length
     this.#host.onFetched(partition, leases, times, brokerTimeMs)
     return error
   }

@@ -98,8 +98,9 @@ export const ShareFetchRequest = message(
     reconnectMs: int32({ tag: OWN_TAG_FIRST + 2, ignorable: true, fallback: 0 }),
     // Millrace extension: the least urgent priority that may be acquired, because another broker has records of that priority.
     urgencyMax: int8({ tag: OWN_TAG_FIRST + 3, ignorable: true, fallback: URGENCY.noneReady }),
-    // Millrace extension: how many records the worker can start at once. A response with a last attempt has no more than that.
+    // Millrace extension: how many records the worker can start at once. A response has no more last attempts than that.
     freeSlots: int32({ tag: OWN_TAG_FIRST + 4, ignorable: true, fallback: 16 }),
+    wantedSide: int8({ tag: OWN_TAG_FIRST + 5, ignorable: true, fallback: 0 }), // Millrace extension: the one of `SIDES` that is behind over all brokers
   },
 )
 export type ShareFetchRequest = Infer<typeof ShareFetchRequest>
@@ -144,6 +145,9 @@ export const ShareFetchResponse = message(
     retryBackoffMaxMs: int32({ tag: OWN_TAG_FIRST + 6, ignorable: true, fallback: 300_000 }),
     retryJitterPercent: int8({ tag: OWN_TAG_FIRST + 7, ignorable: true, fallback: 0 }),
     deliveryLimit: int32({ tag: OWN_TAG_FIRST + 8, ignorable: true, fallback: 0 }), // 0 if it is not reported
+    // Millrace extensions: the bits of `SIDES` that are still ready, and how many of the acquired records are on the due side.
+    readySides: int8({ tag: OWN_TAG_FIRST + 9, ignorable: true, fallback: 0 }),
+    dueCount: int32({ tag: OWN_TAG_FIRST + 10, ignorable: true, fallback: 0 }),
   },
 )
 export type ShareFetchResponse = Infer<typeof ShareFetchResponse>

@@ -372,7 +372,13 @@ export class DeliveryWindow {
   /** Chooses the records of one fetch. Pass the result to `settle`. @param newCount - See `countNew`. */
   choose(recordsMax: number, newCount: number): Choice {
     const wantedCount = Math.min(recordsMax, this.freeLockCount)
-    return this.#fair.choose(this.deliverable ?? this.#ranges, wantedCount, newCount, this.deliveryEndOffset)
+    return this.#fair.choose(
+      this.deliverable ?? this.#ranges,
+      wantedCount,
+      newCount,
+      this.deliveryEndOffset,
+      this.#limit !== null,
+    )
   }
 
   /** @param hasNew - Whether new records are still ready. */
@@ -391,7 +397,7 @@ export class DeliveryWindow {
     const readyMs = Math.min(this.#nowMs(), addedMs > 0 ? this.#steady.fromWall(addedMs) : Infinity)
     for (const range of refused) {
       const isMoved = range.isMoved || range.deliveryCount === 0
-      this.#setPacked({ ...range, isMoved, dueMs: PARKED_MS + (range.dueMs || readyMs) })
+      this.#setPacked({ ...range, isMoved, dueMs: PARKED_MS + (Math.abs(range.dueMs) || readyMs) })
     }
   }
 
@@ -736,7 +742,7 @@ export class DeliveryWindow {
     const hasEnded =
       (this.#lockDueMs <= nowMs || this.#delayDueMs <= wallMs || this.#backoffDueMs <= steadyMs) &&
       this.#endRanges(nowMs, wallMs, steadyMs)
-    const hasUnparked = this.limit?.fill((offset) => this.#unpark(offset)) ?? false
+    const hasUnparked = this.limit?.fill((offset, isNew) => this.#unpark(offset, isNew)) ?? false
     const hasPacked = this.#pack()
     const hasUnpacked = this.#unpack(steadyMs)
     const hasPromoted = this.spans.dueMs <= wallMs && this.#canPromote() && this.#promote(wallMs)
@@ -802,9 +808,11 @@ export class DeliveryWindow {
     return taken.length > 0
   }
 
-  /** The record goes behind those that are due already, so keys take turns. */
-  #unpark(offset: number): void {
-    this.#set(availableAgain(this.#withLastError(this.#ranges.find(offset)!), this.#nowMs()))
+  /** The record goes behind those of its side that are ready already, so keys take turns. */
+  #unpark(offset: number, isNew: boolean): void {
+    this.#set(
+      availableAgain(this.#withLastError(this.#ranges.find(offset)!), isNew ? -this.#nowMs() : this.#nowMs()),
+    )
   }
 
   #canPack(): boolean {
@@ -982,7 +990,7 @@ export class DeliveryWindow {
       }
   }
 
-  /** The parts of a locked range that no handler has had. Each returns to its side of the fair choice, which was not served after all. */
+  /** The parts of a locked range that no handler has had. Each returns to its side of the fair choice. */
   #unstarted(range: RecordRange): RecordRange[] {
     const parts: RecordRange[] = []
     const available = this.#unacquired(range)
@@ -990,7 +998,6 @@ export class DeliveryWindow {
       const { lock, source = available } = this.#findAcquisition(startOffset) ?? {}
       const endOffset = Math.min(range.endOffset, lock?.endOffset ?? startOffset + 1)
       parts.push({ ...available, startOffset, endOffset, dueMs: source.dueMs, isMoved: source.isMoved })
-      if (lock !== undefined) this.#fair.refund(source, endOffset - startOffset)
       startOffset = endOffset
     }
     return parts
@@ -1236,7 +1243,7 @@ function isParked({ dueMs }: { readonly dueMs: number }): boolean {
   return dueMs >= PARKED_MS
 }
 
-/** @param dueMs - Since when the range is due, on the steady clock; 0 makes it count as new. */
+/** @param dueMs - Since when the range is due, on the steady clock; 0 makes it count as new. If it is new and has waited for its key, the negated time. */
 function availableAgain(range: RecordRange, dueMs: number): RecordRange {
   const isMoved = range.isMoved && range.deliveryCount === 0 // See `hasStarted`.
   return { ...range, state: AVAILABLE, memberId: '', dueMs, isMoved }

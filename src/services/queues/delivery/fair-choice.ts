@@ -1,9 +1,10 @@
 /**
- * Divides the fetches of one share partition between its two sides: due records, which have waited for a time or for their key, and
+ * Divides the fetches of one share partition between its two sides: due records, which have waited for a time, and
  * new ones. Data plane: without due records, a fetch costs one object.
  *
  * Invariants:
- * - Due records are chosen by due time, and new ones by offset.
+ * - Due records are chosen by due time, and new ones by offset. New ones that have waited for their key go by the time at which
+ *   that ended, and get half of their side, so that a busy key neither starves others nor is starved.
  * - While both sides are ready, each gets half of a fetch. What a side gets beyond that is taken from its part of the next fetches.
  * - A response lists records by offset, so one that is cut short favours low offsets. The next choice is then no larger than what
  *   fitted, so no record is passed over twice in a row for the same cause.
@@ -23,27 +24,43 @@ type Ranges = Omit<RecordRanges, 'set'>
 /** The most that a side can be owed, in records. It bounds the burst after a time in which the side could not be served. */
 const LEAD_MAX = 2000
 
+/** The earliest records among some ranges: those that sort before this time and offset. */
+interface Cut {
+  readonly count: number
+  readonly ms: number
+  readonly offset: number
+}
+
+const EVERYTHING: Cut = { count: 0, ms: Infinity, offset: Infinity }
+
 /** The records that one pass over the log may lock. */
 export class Choice {
-  /** How many due records were chosen. */
-  readonly dueCount: number
   /** How many new records may be locked. */
   readonly newCount: number
   takenDueCount = 0
   takenNewCount = 0
-  /** The chosen due records are those that sort before this time and offset. */
-  readonly #cutMs: number
-  readonly #cutOffset: number
+  readonly #due: Cut
+  readonly #unparked: Cut
+  #takenUnparkedCount = 0
 
-  constructor(dueCount = 0, newCount = Infinity, cutMs = Infinity, cutOffset = Infinity) {
-    this.dueCount = dueCount
+  constructor(newCount = Infinity, due = EVERYTHING, unparked = EVERYTHING) {
     this.newCount = newCount
-    this.#cutMs = cutMs
-    this.#cutOffset = cutOffset
+    this.#due = due
+    this.#unparked = unparked
   }
 
+  /** How many due records were chosen. */
+  get dueCount(): number {
+    return this.#due.count
+  }
+
+  /** Whether more records may be taken from the log. */
   get takesNew(): boolean {
-    return this.takenNewCount < this.newCount
+    return this.#leftCount() > 0
+  }
+
+  get isComplete(): boolean {
+    return this.takenNewCount >= this.newCount && this.takenDueCount >= this.dueCount
   }
 
   /** The first offset from `fromOffset` on that may be locked, or null. */
@@ -61,16 +78,33 @@ export class Choice {
 
   /** The most records of an available range that may be locked from `offset` on. */
   countMax({ dueMs }: RecordRange, offset: number): number {
-    if (dueMs === 0) return this.newCount - this.takenNewCount
-    if (dueMs === this.#cutMs) return this.#cutOffset - offset
-    return dueMs < this.#cutMs ? Infinity : 0
+    if (dueMs === 0) return this.#leftCount()
+    const cut = dueMs > 0 ? this.#due : this.#unparked
+    if (Math.abs(dueMs) === cut.ms) return cut.offset - offset
+    return Math.abs(dueMs) < cut.ms ? Infinity : 0
   }
 
   /** Notes that `count` records of an available range were locked. */
   take({ dueMs }: RecordRange, count: number): void {
-    if (dueMs === 0) this.takenNewCount += count
-    else this.takenDueCount += count
+    if (dueMs > 0) this.takenDueCount += count
+    else this.takenNewCount += count
+    if (dueMs < 0) this.#takenUnparkedCount += count
   }
+
+  #leftCount(): number {
+    return this.newCount - this.takenNewCount - Math.max(0, this.#unparked.count - this.#takenUnparkedCount)
+  }
+}
+
+function cutOf(ranges: RecordRange[], countMax: number, endOffset: number): Cut {
+  let cut = { count: 0, ms: 0, offset: 0 }
+  // The sort is stable, so equal times stay in offset order.
+  for (const range of ranges.sort((a, b) => Math.abs(a.dueMs) - Math.abs(b.dueMs))) {
+    if (cut.count >= countMax) break
+    const size = Math.min(sizeOf(range), endOffset - range.startOffset, countMax - cut.count)
+    cut = { count: cut.count + size, ms: Math.abs(range.dueMs), offset: range.startOffset + size }
+  }
+  return cut
 }
 
 export class FairChoice {
@@ -78,31 +112,37 @@ export class FairChoice {
   #lead = 0
   /** The most records of the next choice. */
   #reach = Infinity
+  /** 1 if the records that have waited for their key get an odd record of the new side, and otherwise 0. */
+  #unparkedTurn = 0
 
   /** @param newCount - An upper bound on the new records that are ready, with those that are only in the log. */
-  choose(ranges: Ranges, wantedCount: number, newCount: number, endOffset: number): Choice {
-    if (ranges.dueCount === 0) return new Choice()
+  choose(
+    ranges: Ranges,
+    wantedCount: number,
+    newCount: number,
+    endOffset: number,
+    limitsKeys = false,
+  ): Choice {
+    const unparked = limitsKeys
+      ? ranges.all.filter(
+          (one) => one.dueMs < 0 && kindOf(one) === RecordState.AVAILABLE && one.startOffset < endOffset,
+        )
+      : []
+    if (ranges.dueCount === 0 && unparked.length === 0) return new Choice()
     const count = Math.min(wantedCount, this.#reach)
     const share = Math.max(Math.ceil((count - this.#lead) / 2), count - newCount, 0)
     const shareCount = Math.min(share, count)
     const due = shareCount === 0 ? [] : ranges.all.filter((one) => isDue(one) && one.startOffset < endOffset)
-    let dueCount = 0
-    let [cutMs, cutOffset] = [0, 0]
-    // The sort is stable, so equal times stay in offset order.
-    for (const range of due.sort((a, b) => a.dueMs - b.dueMs)) {
-      if (dueCount === shareCount) break
-      const size = Math.min(sizeOf(range), endOffset - range.startOffset, shareCount - dueCount)
-      dueCount += size
-      cutMs = range.dueMs
-      cutOffset = range.startOffset + size
-    }
+    const dueCut = cutOf(due, shareCount, endOffset)
+    const leftCount = count - dueCut.count
+    const otherCount = unparked.reduce((rest, range) => rest - sizeOf(range), newCount)
+    if (leftCount % 2 === 1) this.#unparkedTurn = 1 - this.#unparkedTurn
+    const unparkedCount = Math.max(
+      Math.floor((leftCount + this.#unparkedTurn) / 2),
+      leftCount - Math.max(0, otherCount),
+    )
     // Leave the new side open if it seems empty, because records may arrive during the pass.
-    return new Choice(dueCount, newCount === 0 ? count : count - dueCount, cutMs, cutOffset)
-  }
-
-  /** Notes that `count` locked records of an available range were returned unstarted. */
-  refund({ dueMs }: RecordRange, count: number): void {
-    this.#lead += dueMs === 0 ? count : -count
+    return new Choice(newCount === 0 ? count : leftCount, dueCut, cutOf(unparked, unparkedCount, endOffset))
   }
 
   /**

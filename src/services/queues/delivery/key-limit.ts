@@ -127,7 +127,7 @@ export class KeyLimit {
   }
 
   /** Gives the free places to parked records. @param unpark - Must make the record available. @returns Whether it was called. */
-  fill(unpark: (offset: number) => void): boolean {
+  fill(unpark: (offset: number, isNew: boolean) => void): boolean {
     let hasFilled = false
     for (const key of this.#freed) {
       while (key.placeCount < this.limit && lengthOf(key) > 0) {
@@ -137,7 +137,7 @@ export class KeyLimit {
         if (!this.#isParked(offset)) continue
         key.placeCount++
         this.#places.set(offset, key)
-        unpark(offset)
+        unpark(offset, key.turn === 0)
         hasFilled = true
       }
       if (key.placeCount === 0) this.#keys.delete(key.hash)
@@ -172,7 +172,7 @@ export class KeyLimit {
     if (key === undefined) this.#keys.set(hash!, (key = { hash: hash!, placeCount: 0, lines: null, turn: 0 }))
     if (key !== null && state !== ACQUIRED && (key.placeCount >= this.limit || lengthOf(key) > 0)) {
       key.lines ??= [new Line(), new Line()]
-      key.lines[dueMs === 0 ? 0 : 1].push(offset)
+      key.lines[dueMs <= 0 ? 0 : 1].push(offset)
       this.#linedCount++
       return false
     }

@@ -6,33 +6,30 @@
  * - A partition divides its own deliveries between due and new records (fair-choice.ts). One that has only one side comes last while
  *   the other side is behind its share, so the shares hold across the partitions too.
  */
+import { SideDebts, SIDES } from '../../../queue-model/side-debts.ts'
 import type { Choice } from './fair-choice.ts'
-
-/** One record of a side makes up for this many of the other. That gives it two fifths, which a partition's halves exceed. */
-const REPAID_COUNT = 1.5
 
 interface Candidate {
   readonly wanted: { servedTurn?: number }
   readonly source: {
     readonly mayHaveRecords: boolean
-    readonly hasDue: boolean
-    readonly hasNew: boolean
+    readonly readySides: number
   } | null
 }
 
 export class PartitionTurns {
   #turn = 0
-  /** How far each side is behind its share. */
-  #dueDebt = 0
-  #newDebt = 0
+  readonly #debts = new SideDebts()
 
-  /** @returns The candidates that may have records. */
-  order<C extends Candidate>(candidates: readonly C[]): C[] {
+  /**
+   * @param wantedSide - The side that is behind over all of the worker's brokers, if any.
+   * @returns The candidates that may have records.
+   */
+  order<C extends Candidate>(candidates: readonly C[], wantedSide: number): C[] {
     const ready = candidates.filter(({ source }) => source?.mayHaveRecords === true)
-    if (!ready.some(({ source }) => source!.hasDue)) this.#dueDebt = 0
-    if (this.#newDebt > 0 && !ready.some(({ source }) => source!.hasNew)) this.#newDebt = 0
-    const isLast = ({ source }: C): boolean =>
-      this.#newDebt > this.#dueDebt ? !source!.hasNew : this.#dueDebt > 0 && !source!.hasDue
+    const behind = this.#debts.findBehind(ready.reduce((bits, { source }) => bits | source!.readySides, 0))
+    const side = wantedSide === SIDES.none ? behind : wantedSide
+    const isLast = ({ source }: C): boolean => side !== SIDES.none && (source!.readySides & side) === 0
     return ready.sort(
       (a, b) =>
         Number(isLast(a)) - Number(isLast(b)) || (a.wanted.servedTurn ?? 0) - (b.wanted.servedTurn ?? 0),
@@ -41,7 +38,6 @@ export class PartitionTurns {
 
   noteServed(partition: Candidate['wanted'], { takenDueCount, takenNewCount }: Choice): void {
     partition.servedTurn = ++this.#turn
-    this.#dueDebt = Math.max(0, this.#dueDebt + takenNewCount - REPAID_COUNT * takenDueCount)
-    this.#newDebt = Math.max(0, this.#newDebt + takenDueCount - REPAID_COUNT * takenNewCount)
+    this.#debts.noteServed(takenDueCount, takenNewCount)
   }
 }

@@ -52,8 +52,8 @@ export interface ShareSession {
   isAwaited?: boolean
   /** Whether the last response had records, and no request has followed to show that it arrived. */
   mayHaveMissed?: boolean
-  /** Whether the last fetch for records has met a last attempt. The worker then prefetches nothing, so that its slots become free. */
-  hasMetLastAttempt?: boolean
+  /** Whether the last fetch for records has left a last attempt. The worker then prefetches nothing, so that its slots become free. */
+  lacksSlots?: boolean
   /** The order of the partitions of each priority. */
   turns?: PartitionTurns[]
 }

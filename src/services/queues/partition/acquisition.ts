@@ -49,7 +49,7 @@ export interface AcquireRequest {
   /** Whether records that keep failing come in ever smaller sets, as in Kafka. False for Millrace's worker. */
   readonly throttlesRetries: boolean
   /**
-   * With a last attempt, the acquisition has at most this many records. A crash fails a last attempt for good, so it must not wait
+   * The most last attempts to acquire. A crash fails a last attempt for good, so it must not wait
    * in a worker.
    */
   readonly freeSlotCount: number
@@ -71,7 +71,8 @@ export class Acquisition {
   readonly #attempts: Attempts
   readonly #redrives: ForeignRedrives
   #recordCount = 0
-  #hasMetLastAttempt = false
+  #lastAttemptCount = 0
+  #lacksSlots = false
   #bytes = 0
   /** The scan position: all lower offsets have been considered. */
   #offset = 0
@@ -100,9 +101,13 @@ export class Acquisition {
     return this.#recordCount
   }
 
-  /** Whether a last attempt was locked, or was left for want of a free slot. */
-  get hasMetLastAttempt(): boolean {
-    return this.#hasMetLastAttempt
+  get lastAttemptCount(): number {
+    return this.#lastAttemptCount
+  }
+
+  /** Whether a last attempt was left for want of a free slot. */
+  get lacksSlots(): boolean {
+    return this.#lacksSlots
   }
 
   get bytes(): number {
@@ -199,14 +204,10 @@ export class Acquisition {
     return (
       this.#isThrottled ||
       this.#awaitsNames ||
-      (!this.#request.takesSuspects && this.#hasChosenAll()) ||
+      (!this.#request.takesSuspects && this.choice.isComplete) ||
       this.#recordCount >= this.#request.recordsMax ||
       this.#window.freeLockCount === 0
     )
-  }
-
-  #hasChosenAll(): boolean {
-    return !this.choice.takesNew && this.choice.takenDueCount >= this.choice.dueCount
   }
 
   /**
@@ -230,8 +231,9 @@ export class Acquisition {
       if (this.#isThrottled && this.#recordCount > 0) break
       const chosenCount = takesSuspects ? Infinity : this.choice.countMax(range, startOffset)
       const wantedCount = isLimitExact ? Math.min(recordsMax - this.#recordCount, chosenCount) : Infinity
-      this.#hasMetLastAttempt ||= this.#isLastAttempt(range)
-      const slotCount = this.#hasMetLastAttempt ? Math.max(0, freeSlotCount - this.#recordCount) : Infinity
+      const isLast = this.#isLastAttempt(range)
+      const slotCount = isLast ? freeSlotCount - this.#lastAttemptCount : Infinity
+      this.#lacksSlots ||= slotCount < Math.min(sizeOf(range), wantedCount)
       const count = fit(
         startOffset,
         Math.min(sizeOf(range), throttledCount, slotCount, wantedCount, window.freeLockCount),
@@ -240,8 +242,9 @@ export class Acquisition {
         this.ranges.push(locked)
         this.choice.take(range, sizeOf(locked))
         this.#recordCount += sizeOf(locked)
+        if (isLast) this.#lastAttemptCount += sizeOf(locked)
       }
-      this.#isThrottled ||= this.#hasMetLastAttempt && this.#recordCount >= freeSlotCount
+      this.#isThrottled ||= this.#lacksSlots
       if (this.#isThrottled || count < Math.min(sizeOf(range), isLimitExact ? chosenCount : Infinity)) break
       offset = range.endOffset
     }

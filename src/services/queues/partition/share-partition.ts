@@ -22,6 +22,7 @@ import {
   SUSPECT,
   type RecordRange,
 } from '../../../queue-model/record-ranges.ts'
+import { SIDES } from '../../../queue-model/side-debts.ts'
 import type { LogSlice } from '../../../log/partition-log.ts'
 import type { ShareConfig } from '../../../metadata/config-share.ts'
 import type { ErrorName } from '../../../protocol/errors.ts'
@@ -311,9 +312,9 @@ export class SharePartition {
     return this.#gate.isOpen() && this.#hasUnlockedRecords()
   }
 
-  /** Whether a record that has waited is ready. */
-  get hasDue(): boolean {
-    return (this.#window.deliverable?.dueCount ?? 0) > 0
+  /** The bits of `SIDES` that may be ready. */
+  get readySides(): number {
+    return ((this.#window.deliverable?.dueCount ?? 0) > 0 ? SIDES.due : 0) | (this.hasNew ? SIDES.new : 0)
   }
 
   /** Whether a new record may be ready. */

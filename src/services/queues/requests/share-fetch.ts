@@ -64,7 +64,7 @@ interface Target {
   acquisition: Acquisition | null
   /** Whether this attempt tried the partition and found no record to deliver. */
   isEmpty: boolean
-  hasMetLastAttempt: boolean
+  lacksSlots: boolean
   delivered: readonly RecordRange[]
 }
 
@@ -100,11 +100,11 @@ export async function handleShareFetch(
   const config = shares.configOf(session.groupId)
   const { adaptsPrefetch, deliveryCountLimit, priorities, honorsNotBefore } = config
   const backlog = backlogOf(targets, servedTargets(call, targets))
-  session.hasMetLastAttempt =
-    targets.some(({ hasMetLastAttempt }) => hasMetLastAttempt) ||
-    (request.maxRecords === 0 && session.hasMetLastAttempt === true && (backlog & BACKLOG_BITS.ready) !== 0)
+  session.lacksSlots =
+    targets.some(({ lacksSlots }) => lacksSlots) ||
+    (request.maxRecords === 0 && session.lacksSlots === true && (backlog & BACKLOG_BITS.ready) !== 0)
   // With a limit of 1, every attempt is a last one.
-  const mayPrefetch = adaptsPrefetch && deliveryCountLimit > 1 && !session.hasMetLastAttempt
+  const mayPrefetch = adaptsPrefetch && deliveryCountLimit > 1 && !session.lacksSlots
   session.isAwaited = isAwaited(session, targets)
   return {
     ...response,
@@ -127,6 +127,8 @@ export async function handleShareFetch(
     retryBackoffMaxMs: config.retryBackoffMsMax,
     retryJitterPercent: config.retryJitterPercent,
     deliveryLimit: deliveryCountLimit,
+    readySides: readySidesOf(call, targets),
+    dueCount: targets.reduce((sum, { acquisition }) => sum + (acquisition?.choice.takenDueCount ?? 0), 0),
   }
 }
 
@@ -141,6 +143,16 @@ function yields({ workerState }: Request, { connection }: RequestContext): boole
 function targetsByPriority(call: ShareCall, targets: readonly Target[]): (readonly Target[])[] {
   const { priorities } = call.services.shares.configOf(call.session.groupId)
   return priorities.length === 1 ? [targets] : byPriority(call, priorities, targets)
+}
+
+/** The bits of `SIDES` that the most urgent ready priority has. */
+function readySidesOf(call: ShareCall, targets: readonly Target[]): number {
+  const sidesOf = ({ source, failure }: Target): number =>
+    failure === SUCCESS && source?.mayHaveRecords === true ? source.readySides : 0
+  const byUrgency = targetsByPriority(call, targets).map((some) =>
+    some.reduce((bits, one) => bits | sidesOf(one), 0),
+  )
+  return byUrgency.find((bits) => bits !== 0) ?? 0
 }
 
 /** The partitions from which a fetch may take records now, given the queue's priorities. */
@@ -272,9 +284,9 @@ async function fetchRecords(
     const isProbe = hasBudget && request.maxRecords === 0 && request.workerState !== WORKER_STATES.unknown
     const hasNews =
       targets.some(
-        ({ acquisition, failure, wanted, hasMetLastAttempt }) =>
+        ({ acquisition, failure, wanted, lacksSlots }) =>
           acquisition !== null ||
-          (hasMetLastAttempt && request.workerState !== WORKER_STATES.unknown) ||
+          (lacksSlots && request.workerState !== WORKER_STATES.unknown) ||
           (failure !== SUCCESS && failure.error !== wanted.lastError),
       ) ||
       (isProbe && servedTargets(call, targets).some(({ source }) => source?.mayHaveRecords === true))
@@ -332,7 +344,7 @@ async function loadTargets({ services, context, session }: ShareCall): Promise<T
       failure: isFailed ? each : SUCCESS,
       acquisition: null,
       isEmpty: false,
-      hasMetLastAttempt: false,
+      lacksSlots: false,
       delivered: [],
     }
   })
@@ -391,31 +403,30 @@ async function acquireInTurn(
 ): Promise<boolean> {
   const { memberId } = call.session
   const isOurs = request.workerState !== WORKER_STATES.unknown
-  const freeSlotCount = isOurs ? request.freeSlots : Infinity
-  let recordsMax = request.maxRecords
+  let freeSlotCount = isOurs ? request.freeSlots : Infinity
   const isLimitExact = request.shareAcquireMode === SHARE_ACQUIRE_MODES.recordLimit
   let recordCount = 0
   let bytes = 0
-  for (const target of turns.order(targets)) {
-    if (recordCount >= recordsMax || (bytes > 0 && bytes >= bytesMax) || !isWaiting(call)) break
+  for (const target of turns.order(targets, request.wantedSide)) {
+    if (recordCount >= request.maxRecords || (bytes > 0 && bytes >= bytesMax) || !isWaiting(call)) break
     if (target.source?.mayHaveRecords !== true || target.failure !== SUCCESS) continue
     await acquireFrom(call, target, {
       memberId,
-      recordsMax: recordsMax - recordCount,
+      recordsMax: request.maxRecords - recordCount,
       isLimitExact,
       bytesMax: bytesMax - bytes,
       atLeastOneBatch: bytes === 0,
       takesSuspects: false,
       throttlesRetries: !isOurs,
-      freeSlotCount: freeSlotCount - recordCount,
+      freeSlotCount,
     })
     recordCount += target.acquisition?.recordCount ?? 0
     bytes += target.acquisition?.bytes ?? 0
-    target.isEmpty = target.acquisition === null && !target.hasMetLastAttempt
-    if (target.hasMetLastAttempt) recordsMax = Math.min(recordsMax, freeSlotCount)
+    target.isEmpty = target.acquisition === null && !target.lacksSlots
+    freeSlotCount -= target.acquisition?.lastAttemptCount ?? 0
     if (target.acquisition !== null) turns.noteServed(target.wanted, target.acquisition.choice)
   }
-  return recordCount > 0 || recordsMax < request.maxRecords
+  return recordCount > 0 || targets.some(({ lacksSlots }) => lacksSlots)
 }
 
 /**
@@ -458,7 +469,7 @@ async function acquireFrom({ services }: ShareCall, target: Target, request: Acq
   try {
     const acquisition = await target.source!.acquire(request)
     if (acquisition.recordCount > 0) target.acquisition = acquisition
-    target.hasMetLastAttempt = acquisition.hasMetLastAttempt
+    target.lacksSlots = acquisition.lacksSlots
   } catch (error) {
     target.failure = readFailure(services, error)
   }

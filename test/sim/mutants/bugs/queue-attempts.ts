@@ -31,8 +31,8 @@ export const QUEUE_ATTEMPT_BUGS: readonly PlantedBug[] = [
   {
     id: 'last-attempts-prefetched',
     file: 'src/client/queue/fetch-slots.ts',
-    find: 'freeCount - this.#host.prefetchCount()',
-    replace: 'freeCount',
+    find: 'slotCount = freeCount - this.#host.prefetchCount()',
+    replace: 'slotCount = freeCount',
     what: 'a worker prefetches last attempts',
     breaks: ['Q18'],
     scenarios: [],

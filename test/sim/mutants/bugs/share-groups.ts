@@ -33,8 +33,8 @@ export const SHARE_GROUP_BUGS: readonly PlantedBug[] = [
   {
     id: 'share-due-by-offset',
     file: CHOICE,
-    find: 'due.sort((a, b) => a.dueMs - b.dueMs)',
-    replace: 'due',
+    find: 'ranges.sort((a, b) => Math.abs(a.dueMs) - Math.abs(b.dueMs))',
+    replace: 'ranges',
     what: 'due jobs with low offsets overtake those that have waited longer',
     breaks: ['Q15'],
     scenarios: [],

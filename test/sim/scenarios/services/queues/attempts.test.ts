@@ -240,3 +240,34 @@ it('Q15: postponed jobs that are returned unstarted do not take the share of new
   await world.run(() => ran.length >= 60)
   expect(ran.filter((value) => value.startsWith('job')).length).toBeGreaterThanOrEqual(20)
 })
+
+it.each([
+  ['postponed jobs on one of three brokers', { brokers: 3 }, { partitions: 1 }, {}],
+  ['new jobs on one of three brokers', { brokers: 3 }, {}, { partitions: 1 }],
+  ['new jobs of few keys', { keyConcurrency: 2 }, { keys: 100 }, { keys: 3 }],
+  ['postponed jobs of few keys', { keyConcurrency: 2 }, { keys: 3 }, { keys: 60 }],
+])('Q15: each side gets a third, with %s', async (_, options, throttled, fresh) => {
+  const { world, client, work } = await start(options)
+  const send = (value, { partitions = options.brokers ?? 1, keys }) => {
+    const recordOf = (_, at) => ({
+      topic: 'q',
+      partition: at % partitions,
+      key: keys && `${value} ${at % keys}`,
+      value,
+    })
+    return world.run(client.producer().sendAll(Array.from({ length: 600 }, recordOf)))
+  }
+  const ran = []
+  await send('throttled', throttled)
+  work('a', async ({ value }) => {
+    ran.push(value)
+    await world.machine('a').clock.sleep(50)
+    if (value === 'throttled') throw new RetryError('later', { afterMs: 1, usesAttempt: false })
+  })
+  await world.run(() => ran.length > 1500)
+  await send('new', fresh)
+  const first = ran.length + 50
+  await world.run(() => ran.length > first + 300)
+  const share = ran.slice(first, first + 300).filter((value) => value === 'new').length / 300
+  expect(Math.min(share, 1 - share)).toBeGreaterThanOrEqual(1 / 3)
+})
