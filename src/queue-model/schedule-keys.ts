@@ -43,6 +43,8 @@ export interface StoredPart {
   readonly passedMs: number
   /** The tick that is due next, or null. It tells when to look, and never which tick to send. */
   readonly nextMs: number | null
+  /** The last tick before the schedule got other times. */
+  readonly earlierMs?: number
   readonly value: Uint8Array
 }
 
@@ -79,6 +81,10 @@ export function topicOfSchedule(key: string, value: Uint8Array): string | null {
 
 export function isRemoved(value: Uint8Array): boolean {
   return value.length === SCHEDULE_REMOVED.length && decoder.decode(value) === SCHEDULE_REMOVED
+}
+
+export function lastTickOf({ timeMs, isStart, stored }: ScheduleState): number | null {
+  return isStart ? (stored?.earlierMs ?? null) : timeMs
 }
 
 export function hasDefinition(

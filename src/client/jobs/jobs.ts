@@ -448,7 +448,8 @@ export class Jobs<V = unknown, R = unknown> {
       checkOptions('the options of a stored schedule', options, STORED_SCHEDULE_OPTIONS)
       const own = copyOptions(options, STORED_SCHEDULE_OPTIONS)
       const scheduled = await this.#scheduledJob(value, job)
-      if (!(await this.#prepare()).isMillrace)
+      const { isMillrace, layout } = await this.#prepare()
+      if (!isMillrace)
         throw new ClientError(
           'CLIENT_UNSUPPORTED_BY_BROKER',
           `Cannot set schedule ${show(name)}: the broker is Apache Kafka or another product without a key store. Use a Millrace cluster`,
@@ -457,6 +458,8 @@ export class Jobs<V = unknown, R = unknown> {
       const { cluster, client } = this.#host
       const call = { cluster, keys: client.keys(), admin: client.admin(), groupId: this.name }
       await setSchedule(call, name, own, scheduled)
+      const { stopInstances } = await loadModule(() => import('./schedule-admin.ts'))
+      await stopInstances(call.keys, layout, name, {})
     })
   }
 

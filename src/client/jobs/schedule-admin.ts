@@ -4,6 +4,7 @@ import { KEY_RESOURCE_PREFIX } from '../../protocol/key-limits.ts'
 import { priorityTopic } from '../../queue-model/queue-topics.ts'
 import {
   isRemoved,
+  lastTickOf,
   parseScheduleKey,
   parseScheduleState,
   SCHEDULE_KEY_PREFIX,
@@ -50,10 +51,11 @@ export async function listSchedules(
     const schedule = parseScheduleKey(entry.key)
     if (schedule === null || isRemoved(entry.value)) return []
     const state = parseScheduleState(entry.value)
+    const lastTickMs = state && lastTickOf(state)
     return {
       ...schedule,
-      lastTickMs: state?.isStart === false ? state.timeMs : null,
-      createdMs: state?.isStart === true ? state.timeMs : null,
+      lastTickMs,
+      createdMs: state !== null && lastTickMs === null ? state.timeMs : null,
       ...(state?.stored && detailsOf(schedule.topic, state.stored, nowMs)),
     }
   })
@@ -79,7 +81,7 @@ function detailsOf(
     },
     nextTickMs: nextMs,
     ...((nextMs ?? Infinity) < nowMs - OVERDUE_MS && {
-      overdue: `Its tick is overdue. It needs a worker of the queue's handle, of 0.9.0 or later, with READ and WRITE on the topic prefix ${prefix}, and WRITE on topic ${topic}`,
+      overdue: `Its tick is overdue. It needs a worker of the queue's handle, of 0.9.0 or later, with READ and WRITE on the topic prefix ${prefix}, and WRITE on each of the queue's topics, such as ${topic}`,
     }),
   }
 }
@@ -102,16 +104,26 @@ export async function removeSchedule(
 /** Removes a queue's stored schedule, and the schedules of that name that instances run at any of its priorities. */
 export async function removeFromQueue(
   keys: Keys,
-  { groupId, topic }: QueueLayout,
+  layout: QueueLayout,
   name: string,
   options: KeyCallOptions,
 ): Promise<boolean> {
   checkName(`Cannot remove schedule ${show(name)}`, name)
-  const scope = scheduleScopeOf(groupId)
-  const own = await keys.get(scheduleKey(scope, name), options)
-  const other = topic === scope ? null : await unlessDenied(keys.get(scheduleKey(topic, name), options))
+  const own = await keys.get(scheduleKey(scheduleScopeOf(layout.groupId), name), options)
+  const results = await Promise.all([remove(keys, own, options), stopInstances(keys, layout, name, options)])
+  return results.includes(true)
+}
+
+/** Removes the schedules of this name that instances run for the queue, and whose key is not that of its stored schedule. */
+export async function stopInstances(
+  keys: Keys,
+  { groupId, topic }: QueueLayout,
+  name: string,
+  options: KeyCallOptions,
+): Promise<boolean> {
+  const isOwnKey = topic === scheduleScopeOf(groupId)
+  const other = isOwnKey ? null : await unlessDenied(keys.get(scheduleKey(topic, name), options))
   const results = await Promise.all([
-    remove(keys, own, options),
     // A stored schedule under the topic's name belongs to another queue.
     other && parseScheduleState(other.value)?.stored === undefined && remove(keys, other, options),
     removeAtPriorities(keys, groupId, name, options),

@@ -8,6 +8,7 @@ import { VALUE_BYTES_MAX } from '../../protocol/key-limits.ts'
 import {
   formatScheduleState,
   hasDefinition,
+  lastTickOf,
   parseScheduleState,
   scheduleKey,
   scheduleScopeOf,
@@ -29,6 +30,8 @@ import { ticksOf } from '../schedule/cron-ticks.ts'
 import { checkName, checkWindow, invalid } from '../schedule/schedule-checks.ts'
 import type { StoredScheduleOptions } from '../schedule/schedule-types.ts'
 
+/** A tick takes several requests, so shorter intervals would fall behind. */
+const EVERY_MS_MIN = 10
 /** A hundred years. */
 const EVERY_MS_MAX = 100 * 366 * 86_400_000
 /** Leaves space for the times that ticks add to the key. */
@@ -104,7 +107,9 @@ function definitionOf(
   ticksOf({ cron: cron === undefined ? '@daily' : cron, timeZone }, 0)
   new RecordEncoder(producerConfig({})).encode({ topic, value, headers }, 0)
   return {
-    ...(cron === undefined ? { everyMs: wholeNumber('everyMs', everyMs!, 1, EVERY_MS_MAX) } : { cron }),
+    ...(cron === undefined
+      ? { everyMs: wholeNumber('everyMs', everyMs!, EVERY_MS_MIN, EVERY_MS_MAX) }
+      : { cron }),
     ...{ timeZone, overlap, missed: oneOf('missed', missed, ['latest', 'skip']), priority, topic },
     ...(key !== undefined && { key }),
     headers: headers.map(([name, one = null]) => [name, one === null ? null : toBase64(bytesOf(one))]),
@@ -128,7 +133,8 @@ function changed(
   const nextMs = ticksOf(definition, timeMs).after(timeMs)
   const times = { changedMs, startMs: timeMs, passedMs: 0, nextMs: nextMs === Infinity ? null : nextMs }
   const removal = before === undefined ? revision : old!.removal
-  return { timeMs, isStart: true, removal, stored: { definition, ...times, value } }
+  const earlierMs = (old && lastTickOf(old)) ?? undefined
+  return { timeMs, isStart: true, removal, stored: { definition, ...times, earlierMs, value } }
 }
 
 function timesOf({ cron, everyMs, timeZone }: ScheduleDefinition): number | string {

@@ -103,9 +103,11 @@ export class JobChanges {
     }
     const waiting = earlier.filter((each) => isWaitingIn(span!, each) && !window.isCancelled(each.offset))
     if (window.moveJob(offset, dueMs, waiting.length)) return DONE
+    const advice =
+      dueMs <= clock.wallTimeMs() ? 'Try again when they have' : 'Cancel this one, and send it again'
     return failure(
       'POLICY_VIOLATION',
-      'too many jobs of the partition were moved and have not run yet. Cancel this one, and send it again',
+      `too many jobs of the partition were moved and have not run yet. ${advice}`,
     )
   }
 

@@ -125,6 +125,16 @@ describe('a stored schedule', () => {
     expect(seconds()).toEqual([240])
   })
 
+  it('keeps its last tick through changes of its times', async () => {
+    const { work, set, list, until } = await start()
+    work('a')
+    await set(EACH_MINUTE, 1)
+    await until(70)
+    for (const cron of ['@yearly', '@monthly']) await set({ cron }, 1)
+    expect(await list()).toMatchObject([{ lastTickMs: START_MS + 60_000, createdMs: null }])
+    await expect(set({ everyMs: 9 }, 1)).rejects.toMatchObject({ code: 'CLIENT_BAD_ARGUMENT' })
+  })
+
   it('J30: sends nothing from a worker that was suspended during its removal', async () => {
     const { world, jobs, work, set, until, seconds } = await start()
     work('a')
@@ -184,7 +194,7 @@ describe('a stored schedule', () => {
     await world.broker(1).restart()
     await until(250)
     const rights =
-      /READ and WRITE on the topic prefix @keys\/millrace\/schedules\/jobs\/, and WRITE on topic jobs/
+      /READ and WRITE on the topic prefix @keys\/millrace\/schedules\/jobs\/, and WRITE on each of the queue's topics, such as jobs/
     expect(await list()).toMatchObject([
       { nextTickMs: START_MS + 120_000, overdue: expect.stringMatching(rights) },
     ])
@@ -287,6 +297,20 @@ describe('a stored schedule', () => {
 describe('an instance of schedule()', () => {
   const instance = (world, name, value, job) =>
     world.run(world.machine(name).client().jobs('jobs').schedule('report', { cron: '* * * * *' }, value, job))
+
+  it.each([
+    [{}, {}],
+    [{ topic: 'other' }, {}],
+    [{ priorities: ['high', 'normal'] }, { priority: 'high' }],
+  ])('J30: is stopped by a stored schedule of its name, in a queue with %j', async (queue, job) => {
+    const { world, work, set, until, ticks } = await start({ queue })
+    work('worker')
+    await instance(world, 'a', 'old', job)
+    await until(65)
+    await set(EACH_MINUTE, 'new', job)
+    await until(190)
+    expect(ticks().map(({ value }) => value)).toEqual(['old', 'new', 'new'])
+  })
 
   it('J30: stays removed when its name is used again, and its successors do not', async () => {
     const { world, client, jobs, work, until, ticks } = await start()
