@@ -6,6 +6,7 @@ import {
   parseScheduleState,
   scheduleKey,
   scheduleScopeOf,
+  type ScheduleState,
   type StoredPart,
 } from '../../queue-model/schedule-keys.ts'
 import { checkPermissions } from '../admin/admin-permissions.ts'
@@ -25,6 +26,8 @@ import { Scheduler, SEND_TIMEOUT_MS, type Reading } from '../schedule/scheduler.
 /** How often a worker without the rights checks them again. It is also the longest pause after a failure. */
 const RECHECK_MS = 10_000
 const RETRY_MS = 500
+/** Lets the worker connect first, in case the broker has few connections left for its address. */
+const START_MS = 1000
 
 export interface QueueParts {
   readonly requests: AdminRequests
@@ -51,6 +54,7 @@ export class StoredSchedules {
   async run(signal: AbortSignal): Promise<void> {
     const { cluster } = this.#parts.requests
     const { clock } = cluster.ports
+    await sleep(clock, START_MS, signal)
     for (let failureCount = 0; !signal.aborted && !cluster.isClosed;) {
       let waitMs = RECHECK_MS
       try {
@@ -92,8 +96,7 @@ export class StoredSchedules {
   #plan(key: string, entry: KeyEntry<Uint8Array> | null): void {
     const name = key.slice(this.#prefix.length)
     try {
-      const reading = this.#readingOf(entry)
-      this.#scheduler.plan(name, reading?.ticks.after(reading.state.timeMs) ?? Infinity)
+      this.#scheduler.plan(name, dueMsOf(entry && parseScheduleState(entry.value)))
     } catch (error) {
       this.#scheduler.report(name, error)
     }
@@ -146,4 +149,12 @@ export class StoredSchedules {
     )
     return added.delivery
   }
+}
+
+/** The stored next tick saves parsing the expression. But if ticks may have been left out, a wrong clock may have chosen it. */
+function dueMsOf(state: ScheduleState | null): number {
+  if (state?.stored === undefined) return Infinity
+  const { definition, startMs, passedMs, nextMs } = state.stored
+  if (definition.missed === 'latest' && passedMs <= state.timeMs) return nextMs ?? Infinity
+  return ticksOf(definition, startMs).after(state.timeMs)
 }

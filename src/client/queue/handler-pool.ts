@@ -16,7 +16,6 @@
  * - The pool yields to the event loop between handlers, so handlers that never await do not block renewals,
  *   acknowledgements, timers or signals.
  */
-import { Deque } from '../../base/deque.ts'
 import { stackOf, withoutFrames } from '../../base/stack-text.ts'
 import { decodeUtf8 } from '../../bytes/utf8.ts'
 import { REASON_LENGTH_MAX } from '../../protocol/messages/share-acknowledge.ts'
@@ -36,6 +35,7 @@ import { DeserializerPending } from '../deserializer-pending.ts'
 import { AdaptivePrefetch } from './adaptive-prefetch.ts'
 import { HandlerCall, type CallOwner, type Interruption } from './handler-call.ts'
 import { RetryError } from './retry-error.ts'
+import { WaitingLeases } from './waiting-leases.ts'
 
 /**
  * How long a redelivered record waits in this worker for its timed-out handler to end, in ms. It is then released, so
@@ -78,7 +78,7 @@ export class HandlerPool<K, V> {
   readonly #cluster: Cluster
   readonly #config: WorkerConfig<K, V>
   readonly #onProgress: () => void
-  readonly #waiting = new Deque<RecordLease>()
+  readonly #waiting = new WaitingLeases()
   /** The leases that occupy a handler slot. The value is null while a deserializer is awaited. */
   readonly #running = new Map<RecordLease, HandlerCall | null>()
   readonly #slice: TimeSlice
@@ -120,8 +120,7 @@ export class HandlerPool<K, V> {
     this.#callOwner = {
       isHeld,
       onResultWait: (call, isHopeless) => {
-        if (this.#returnsParents || (isHopeless && this.#cancelParentWait !== null))
-          this.#returnIfParent(call)
+        if (this.#returnsParents || isHopeless) this.#returnIfParent(call)
       },
     }
     this.#onStuck = onStuck
@@ -199,10 +198,12 @@ export class HandlerPool<K, V> {
     for (const lease of leases) {
       if (this.#hasStoppedWaiting || this.#isStuck || this.#isPaused || (isTrimming && this.demand <= 0))
         lease.releaseUnstarted()
-      else if (lease.isHeld) this.#waiting.push(lease)
+      else if (lease.isHeld)
+        this.#waiting.push(lease, lease.deliveryCount >= (this.settings.deliveryLimit ?? Infinity))
     }
     if (this.#config.prefetch === null) this.adaptivePrefetch.noteAcquired(this.#heldCount)
-    this.#dispatch()
+    // Dispatch after the response's other partitions.
+    void Promise.resolve().then(() => this.#dispatch())
   }
 
   /** Aborts the handler of a job that a user has cancelled. Its record stays held, and so its name taken, until the handler ends. */
@@ -388,6 +389,14 @@ export class HandlerPool<K, V> {
       if (call.isOverruled) this.#releaseInterrupted(call)
       else lease.finish('accept')
     } catch (thrown) {
+      // An application that shuts down may close a handle or a client before the handlers that use it have ended.
+      if (
+        this.#cancelParentWait !== null &&
+        this.brokerPostpones &&
+        thrown instanceof ClientError &&
+        thrown.code === 'CLIENT_CLOSED'
+      )
+        call.interruption ??= { cause: 'parent', error: thrown }
       // The lease then has its verdict, so the error is not reported.
       if (call.isOverruled) this.#releaseInterrupted(call)
       const retry = thrown instanceof RetryError ? thrown : null
@@ -453,9 +462,11 @@ export class HandlerPool<K, V> {
     const { lease } = call
     call.interruption ??= interruption
     if (!lease.isHeld) return
-    if (!keepsKey || this.settings.limitsKeys !== true || lease.record!.key === null)
-      this.#releaseInterrupted(call)
-    else if (lease.reason !== KEY_HELD) {
+    const { key, headers } = lease.record!
+    // A named job has its name in place of a key. A cancelled one keeps that name taken.
+    const hasKey = this.settings.limitsKeys === true && key !== null && jobNameOf(headers) === null
+    if (!keepsKey || !(hasKey || call.interruption.cause === 'cancel')) this.#releaseInterrupted(call)
+    else if (hasKey && lease.reason !== KEY_HELD) {
       lease.reason = KEY_HELD
       if (lease.renewAtMs !== Infinity) lease.renewAtMs = 0
       this.#onProgress()
@@ -465,7 +476,9 @@ export class HandlerPool<K, V> {
 
   #releaseInterrupted({ lease, interruption }: HandlerCall): void {
     const { cause, error } = interruption!
-    if (cause === 'parent') lease.finish('release', error.message, 0, 'unused')
+    // A worker that has not stopped yet would get the job again at once.
+    if (cause === 'parent')
+      lease.finish('release', error.message, this.#cancelParentWait === null ? null : 0, 'unused')
     else this.#retry(lease, cause === 'timeout' ? error.message : reasonOf(error))
   }
 

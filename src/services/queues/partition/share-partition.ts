@@ -22,6 +22,7 @@ import {
   SUSPECT,
   type RecordRange,
 } from '../../../queue-model/record-ranges.ts'
+import { SIDES } from '../../../queue-model/side-debts.ts'
 import type { LogSlice } from '../../../log/partition-log.ts'
 import type { ShareConfig } from '../../../metadata/config-share.ts'
 import type { ErrorName } from '../../../protocol/errors.ts'
@@ -311,9 +312,9 @@ export class SharePartition {
     return this.#gate.isOpen() && this.#hasUnlockedRecords()
   }
 
-  /** Whether a record that has waited is ready. */
-  get hasDue(): boolean {
-    return (this.#window.deliverable?.dueCount ?? 0) > 0
+  /** The bits of `SIDES` that may be ready. */
+  get readySides(): number {
+    return ((this.#window.deliverable?.dueCount ?? 0) > 0 ? SIDES.due : 0) | (this.hasNew ? SIDES.new : 0)
   }
 
   /** Whether a new record may be ready. */
@@ -464,8 +465,8 @@ export class SharePartition {
    * Releases all locks of a member whose session has ended.
    * @param reconnectMs - How long the member has to renew the locks from a new session before they are released.
    */
-  releaseAll(memberId: string, reconnectMs: number): void {
-    if (reconnectMs > 0) this.#window.disconnect(memberId, reconnectMs)
+  releaseAll(memberId: string, reconnectMs: number, mayHaveMissed: boolean): void {
+    if (reconnectMs > 0) this.#window.disconnect(memberId, reconnectMs, mayHaveMissed)
     else this.#window.releaseAll(memberId)
     if (this.#window.hasChanges) this.#changed()
     else this.#followUp()

@@ -33,8 +33,8 @@ export const SHARE_GROUP_BUGS: readonly PlantedBug[] = [
   {
     id: 'share-due-by-offset',
     file: CHOICE,
-    find: 'due.sort((a, b) => a.dueMs - b.dueMs)',
-    replace: 'due',
+    find: 'ranges.sort((a, b) => Math.abs(a.dueMs) - Math.abs(b.dueMs))',
+    replace: 'ranges',
     what: 'due jobs with low offsets overtake those that have waited longer',
     breaks: ['Q15'],
     scenarios: [],
@@ -198,8 +198,8 @@ export const SHARE_GROUP_BUGS: readonly PlantedBug[] = [
   {
     id: 'share-delivered-before-commit',
     file: 'src/services/queues/requests/share-fetch.ts',
-    find: "(await source.commit()) === 'NONE'",
-    replace: '(source.commit(), true)',
+    find: 'const error = await source.commit()',
+    replace: "const error = (source.commit(), 'NONE' as ShareFailure['error'])",
     what: 'records are delivered before their locks are stored, so a replaced leader still delivers',
     breaks: ['Q2', 'Q3', 'Q4'],
     scenarios: [],
@@ -240,8 +240,8 @@ export const SHARE_GROUP_BUGS: readonly PlantedBug[] = [
   {
     id: 'share-limit-off-by-one',
     file: WINDOW,
-    find: 'range.deliveryCount >= config().deliveryCountLimit',
-    replace: 'range.deliveryCount > config().deliveryCountLimit',
+    find: 'range.deliveryCount >= limit',
+    replace: 'range.deliveryCount > limit',
     what: 'a record is delivered once more than the limit allows',
     breaks: ['Q4'],
     scenarios: [],

@@ -6,7 +6,7 @@ import { simulate } from '../../../../../src/testing.ts'
 const NEVER = new Promise(() => undefined)
 const aborted = (signal) => new Promise((resolve) => signal.addEventListener('abort', resolve))
 
-async function start(handler, { brokers = 1, ...settings } = {}) {
+async function start(handler, { brokers = 1, handlerTimeoutMs, ...settings } = {}) {
   const world = await simulate({ brokers })
   onTestFinished(() => world.close())
   const options = { partitions: 1, outcomes: true, retryBackoffMs: 0, ...settings }
@@ -18,6 +18,7 @@ async function start(handler, { brokers = 1, ...settings } = {}) {
       .jobs('q', options)
       .run((job, context) => (starts.push(job.value), handler(job, context, world.machine(name).clock)), {
         concurrency: 1,
+        handlerTimeoutMs,
         onError: () => undefined,
       })
   await world.run(jobs.add('first', { name: 'import' }))
@@ -46,7 +47,7 @@ const ENDINGS = {
 }
 
 it.each(Object.keys(ENDINGS).flatMap((ending) => [1, 3].map((deliveryLimit) => [ending, deliveryLimit])))(
-  'J25: a stopped job whose handler %s ends as cancelled, with a limit of %i',
+  'J22: a stopped job whose handler %s ends as cancelled, with a limit of %i',
   async (ending, deliveryLimit) => {
     let isAborted = false
     const { world, jobs, starts, stop, state, expectEnd } = await start(
@@ -56,7 +57,7 @@ it.each(Object.keys(ENDINGS).flatMap((ending) => [1, 3].map((deliveryLimit) => [
         await clock.sleep(15_000)
         return ENDINGS[ending]()
       },
-      { deliveryLimit },
+      { deliveryLimit, handlerTimeoutMs: deliveryLimit === 1 ? 5000 : undefined },
     )
     await expect(world.run(jobs.cancel('import'))).rejects.toMatchObject({ code: 'INVALID_RECORD_STATE' })
     const result = jobs.result('import').catch((error) => error.state)
@@ -77,7 +78,7 @@ it('a handler that never takes its signal completes', async () => {
   await expectEnd('completed')
 })
 
-it.each(['worker', 'leader'])('J25: a stopped job is not retried after a crash of its %s', async (victim) => {
+it.each(['worker', 'leader'])('J22: a stopped job is not retried after a crash of its %s', async (victim) => {
   const { world, starts, stop, work, expectEnd } = await start((_, { signal }) => aborted(signal), {
     brokers: 3,
   })
