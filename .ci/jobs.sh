@@ -22,7 +22,7 @@ EXTENDED=(
   test/e2e/{bank,bench-command,client-soak,cluster-cli,cluster-five,coordination,crowds,exactly-once,large-use,mirror,resize}.slow.test.ts
   test/e2e/{browser-groups,browser-tokens,browser-transactions,gateway-browser}.slow.test.ts
   test/e2e/{schema-import,secure-migration,secured-procedures,start-processes,tiered-storage,walk-through}.slow.test.ts
-  test/e2e/console/{mirrors,open,schemas,secured}.slow.test.ts
+  test/e2e/console/{mirrors,open,rules,schemas,secured,truth}.slow.test.ts
   test/e2e/{cluster-bad-input,conversations/conversations,deploy/helm-scripts,deploy/prometheus,service/shutdown}.slow.test.ts
   test/limits/{http-routes,small-heap,workloads}.slow.test.ts
   test/package/{client-package,install}.slow.test.ts

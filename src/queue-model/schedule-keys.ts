@@ -44,7 +44,7 @@ export interface StoredPart {
   /** The tick that is due next, or null. It tells when to look, and never which tick to send. */
   readonly nextMs: number | null
   /** The last tick before the schedule got other times. */
-  readonly earlierMs?: number
+  readonly earlierMs?: number | undefined
   readonly value: Uint8Array
 }
 

@@ -6,6 +6,7 @@ import { hostSpellings } from './permissions.ts'
 
 interface TypedAcl {
   readonly principal: string
+  readonly resourceType?: string | undefined
   readonly resourceName: string
   readonly patternType?: string | undefined
   readonly host?: string | undefined
@@ -14,6 +15,7 @@ interface TypedAcl {
 /** @returns The cause and what to do, or null. */
 export function findAclMistake({
   principal,
+  resourceType,
   resourceName,
   patternType,
   host = '*',
@@ -21,13 +23,17 @@ export function findAclMistake({
   const user = /^User:(.+)$/s.exec(principal)?.[1]
   if (user === undefined || /^user\s*:/i.test(user))
     return `the principal '${principal}' matches nobody. Write it as User:alice`
-  const isGlob = (name: string): boolean => name.endsWith('*') && name !== '*'
+  const isGlob = (name: string): boolean => /^\*.|.\*$/s.test(name)
   if (isGlob(user)) return "'*' is a wildcard only on its own. Name each user"
   if (isGlob(resourceName) || (resourceName === '*' && patternType === 'PREFIXED'))
     return "'*' is a wildcard only on its own. For a prefix, omit the '*' and make the pattern prefixed"
   if (host !== '*' && !isAddress(host))
     return `the host '${host}' matches no client. Give '*', or one IP address as the broker logs it`
-  return findNameMistake(user) ?? findNameMistake(resourceName)
+  // Keys and subjects are topics with a prefix, such as `@keys/`.
+  const name = resourceName.replace(/^@\w+\//, '')
+  if (resourceType === 'TOPIC' && name === resourceName && name.includes(','))
+    return `no topic can be named '${name}'. Give each topic on its own`
+  return findNameMistake(user) ?? findNameMistake(name)
 }
 
 export function findNameMistake(name: string): string | null {

@@ -25,7 +25,8 @@ it.each([
     '::FFFF:10.0.0.1',
     'FE80::1',
   ].map((host) => ({ host })),
-  ...['pay*', 'pay ', '\tpay'].map((resourceName) => ({ resourceName })),
+  ...['pay*', '*-prod', '@keys/ k', 'pay ', '\tpay'].map((resourceName) => ({ resourceName })),
+  { resourceName: 'a,b', resourceType: 'TOPIC' },
   { resourceName: '*', patternType: 'PREFIXED' },
 ])('refuses an ACL that would match nothing: %j', (change) => {
   expect(findAclMistake({ ...ACL, ...change })).toBeTypeOf('string')

@@ -34,7 +34,9 @@ export async function describeCluster(
     .sort((a, b) => a.id - b.id)
   return {
     clusterId: answer.clusterId,
-    controllerId: countOrNull(answer.dedicatedControllerId) ?? countOrNull(answer.controllerId),
+    controllerId: answer.isControllerLost
+      ? null
+      : (countOrNull(answer.dedicatedControllerId) ?? countOrNull(answer.controllerId)),
     brokers,
   }
 }

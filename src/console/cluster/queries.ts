@@ -6,7 +6,7 @@ import { DENIED_POLL_MS, READ, useSession } from '../session/session.ts'
 import { sumOf } from '../ui/format.ts'
 import { nextUsage, type Usage } from './usage.ts'
 import { useCluster } from '../session/use-cluster.ts'
-import { useMemo, useRef } from 'react'
+import { useMemo } from 'react'
 import { describeDisks, type DiskFacts } from '../../health/disk-findings.ts'
 
 export interface Disk {
@@ -37,12 +37,11 @@ export function useQuorum(): UseQueryResult<QuorumDescription> {
 /** Only a controller notices that a broker is down. Without one, the others keep reporting what they last knew. */
 export function useController(): 'active' | 'lost' | 'unknown' {
   const cluster = useCluster().data
-  const { isSuccess, error } = useQuorum()
-  // A query without data clears its error during each new attempt.
-  const lastError = useRef(error)
-  if (error !== null || isSuccess) lastError.current = error
-  if (cluster?.controllerId === null || (lastError.current !== null && !isDenied(lastError.current)))
-    return 'lost'
+  const { isSuccess, error, errorUpdatedAt, dataUpdatedAt } = useQuorum()
+  const isHidden = useIsClusterHiddenQuery().data
+  // A query without data clears its error during each new attempt, but not the error's time.
+  const hasFailed = errorUpdatedAt > dataUpdatedAt && isHidden === false && !isDenied(error)
+  if (cluster?.controllerId === null || hasFailed) return 'lost'
   return isSuccess ? 'active' : 'unknown'
 }
 
@@ -104,14 +103,17 @@ export function useUsage(
  * because those reads report a denial only as unknown values.
  */
 function useIsClusterHidden(): boolean {
+  return useIsClusterHiddenQuery().data === true
+}
+
+function useIsClusterHiddenQuery(): UseQueryResult<boolean> {
   const { admin } = useSession()
-  const { data } = useQuery({
+  return useQuery({
     queryKey: ['is-cluster-hidden'],
     queryFn: () => admin.describeQuorum(READ).then(() => false, isDenied),
     staleTime: DENIED_POLL_MS,
     refetchInterval: DENIED_POLL_MS,
   })
-  return data === true
 }
 
 function diskOf({ totalBytes, usableBytes, partitions, spaceState, build }: LogDirDescription): Disk {

@@ -3,11 +3,27 @@ import { groupBy } from '../../base/group-by.ts'
 import type { Admin, GroupDescription, OffsetRange, TopicPartition } from '../../browser.ts'
 import { describeEach } from '../session/describe-each.ts'
 import { READ } from '../session/session.ts'
+import { numberColumn, type Column } from '../ui/data-table.tsx'
+import { formatCount, sumOf } from '../ui/format.ts'
 
 export interface GroupPartition extends OffsetRange {
   /** Null if the partition has no committed offset. */
   readonly committed: number | null
   readonly lag: number | null
+}
+
+type Lagging = Pick<GroupPartition, 'committed' | 'lag'>
+
+/** A range if a partition has no commit, because the group may have started anywhere in it. */
+export function formatLag(partitions: readonly Lagging[]): string {
+  const most = sumOf(partitions.map(({ lag }) => lag))
+  const least = sumOf(partitions.map(({ committed, lag }) => (committed === null ? 0 : lag)))
+  return most === null || least === most ? formatCount(most) : `${formatCount(least)}–${formatCount(most)}`
+}
+
+export function lagColumn<T>(partitionsOf: (row: T) => readonly Lagging[]): Column<T> {
+  const most = numberColumn('Lag', (row: T) => sumOf(partitionsOf(row).map(({ lag }) => lag)))
+  return { ...most, cell: (row) => formatLag(partitionsOf(row)) }
 }
 
 export function partitionKey({ topic, partition }: TopicPartition): string {

@@ -8,12 +8,19 @@ import { READ, useSession } from '../session/session.ts'
 import { navigate } from '../route.ts'
 import { Action, ConfirmForm, type Run } from '../ui/action.tsx'
 import { DataTable, nameColumn, numberColumn, type Column } from '../ui/data-table.tsx'
-import { formatAge, formatCount, sumOf, visible } from '../ui/format.ts'
+import { formatAge, sumOf, visible } from '../ui/format.ts'
 import { withSample, type Sample } from '../ui/history.ts'
 import { currentOf, Empty, Loaded, Page, Panel } from '../ui/states.tsx'
 import { Name, Stat, StateBadge } from '../ui/text.tsx'
 import { TimeChart } from '../ui/time-chart.tsx'
-import { partitionKey, positionOf, readGroupPartitions, type GroupPartition } from './group-lag.ts'
+import {
+  formatLag,
+  lagColumn,
+  partitionKey,
+  positionOf,
+  readGroupPartitions,
+  type GroupPartition,
+} from './group-lag.ts'
 import { MembersTable } from './members-table.tsx'
 import { ResetForm } from './reset-form.tsx'
 import { onGroup, onTopic } from '../session/permissions.ts'
@@ -113,7 +120,7 @@ function Details({ group, partitions, lags }: GroupView): ReactNode {
     numberColumn('Committed', ({ committed }) => committed),
     { ...numberColumn('Next record', nextOf), cell: (one) => <OffsetLink {...one} offset={nextOf(one)} /> },
     numberColumn('End offset', ({ endOffset }) => endOffset),
-    numberColumn('Lag', ({ lag }) => lag),
+    lagColumn((one) => [one]),
     numberColumn('Lag in time', oldestOf, formatAge),
     nameColumn('Client', (one) => owners.get(partitionKey(one)) ?? ''),
     {
@@ -135,7 +142,7 @@ function Details({ group, partitions, lags }: GroupView): ReactNode {
   return (
     <>
       <div className="stats">
-        <Stat label="Lag">{formatCount(lags.at(-1)?.value ?? null)}</Stat>
+        <Stat label="Lag">{formatLag(partitions)}</Stat>
         <Stat label="Lag in time">{formatAge(timestamps.length === 0 ? null : minOf(timestamps))}</Stat>
         <Stat label="Members">{group.members.length}</Stat>
         <Stat label="Protocol">{group.kind}</Stat>

@@ -6,16 +6,15 @@ import { describeEach } from '../session/describe-each.ts'
 import { READ, useSession } from '../session/session.ts'
 import { DataTable, nameColumn, numberColumn, type Column } from '../ui/data-table.tsx'
 import { FilterInput, useFilter } from '../ui/filter-input.tsx'
-import { sumOf } from '../ui/format.ts'
 import { GapAlert, readListing } from '../ui/listing.tsx'
 import { Empty, Loaded, Page } from '../ui/states.tsx'
 import { StateBadge } from '../ui/text.tsx'
-import { readGroupPartitions } from './group-lag.ts'
+import { lagColumn, readGroupPartitions, type GroupPartition } from './group-lag.ts'
 
 interface Row extends GroupListing {
   readonly memberCount: number | null
   readonly topics: string
-  readonly lag: number | null
+  readonly partitions: readonly GroupPartition[]
 }
 
 const COLUMNS: readonly Column<Row>[] = [
@@ -29,7 +28,7 @@ const COLUMNS: readonly Column<Row>[] = [
   { title: 'Protocol', cell: ({ kind }) => kind },
   nameColumn('Topics', ({ topics }) => topics),
   numberColumn('Members', ({ memberCount }) => memberCount),
-  numberColumn('Lag', ({ lag }) => lag),
+  lagColumn(({ partitions }) => partitions),
 ]
 
 export function GroupsPage(): ReactNode {
@@ -84,7 +83,7 @@ async function readGroups(admin: Admin, options: ListingOptions): Promise<Row[]>
       ...group,
       memberCount: found?.members.length ?? null,
       topics: [...new Set(found?.partitions.map(({ topic }) => topic))].join(', '),
-      lag: sumOf(found?.partitions.map(({ lag }) => lag) ?? []),
+      partitions: found?.partitions ?? [],
     }
   })
 }

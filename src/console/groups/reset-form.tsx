@@ -3,7 +3,7 @@ import { Alert, Group, NativeSelect, TextInput } from '@mantine/core'
 import { useInputState } from '@mantine/hooks'
 import { useQuery } from '@tanstack/react-query'
 import type { ReactNode } from 'react'
-import type { TopicPartition } from '../../browser.ts'
+import type { Admin, AdminOptions, TopicPartition } from '../../browser.ts'
 import { READ, useSession } from '../session/session.ts'
 import { ActionForm, type Run } from '../ui/action.tsx'
 import { DataTable, nameColumn, numberColumn, type Column } from '../ui/data-table.tsx'
@@ -78,15 +78,23 @@ export function ResetForm({ groupId, partitions, only }: Props): ReactNode {
       const chosen = current.filter(
         (one) => topics.includes(one.topic) && (partition === '' || String(one.partition) === partition),
       )
-      return planReset(client, chosen, kind, argument)
+      const topicIds = await readTopicIds(admin, chosen, READ)
+      return { topicIds, rows: await planReset(client, chosen, kind, argument), chosen }
     },
     meta: { isPreview: true },
     refetchInterval: false,
     refetchOnWindowFocus: false,
     gcTime: 0,
   })
-  const planned = plan.data ?? []
+  const planned = plan.data?.rows ?? []
   const run: Run = async (options) => {
+    const topicIds = await readTopicIds(admin, plan.data!.chosen, options)
+    checkUnchanged(
+      'reset the offsets',
+      'a topic was deleted and created again',
+      plan.data!.topicIds,
+      topicIds,
+    )
     const [current] = await admin.listGroupOffsets([groupId], options)
     const offsets = new Map(current!.offsets.map((one) => [partitionKey(one), one.offset]))
     checkUnchanged(
@@ -161,7 +169,7 @@ export function ResetForm({ groupId, partitions, only }: Props): ReactNode {
       </Group>
       <Panel title="Preview">
         <Loaded query={plan}>
-          {(rows) => (
+          {({ rows }) => (
             <DataTable
               label="Preview"
               rows={rows}
@@ -176,4 +184,13 @@ export function ResetForm({ groupId, partitions, only }: Props): ReactNode {
       </Panel>
     </ActionForm>
   )
+}
+
+async function readTopicIds(
+  admin: Admin,
+  partitions: readonly TopicPartition[],
+  options: AdminOptions,
+): Promise<unknown[]> {
+  const names = [...new Set(partitions.map(({ topic }) => topic))]
+  return names.length === 0 ? [] : (await admin.describeTopics(names, options)).map(({ topicId }) => topicId)
 }

@@ -2,12 +2,13 @@
 import { Checkbox, Text, TextInput } from '@mantine/core'
 import { useInputState } from '@mantine/hooks'
 import type { ReactNode } from 'react'
-import type { JobSelection, QueueOffset } from '../../browser.ts'
+import type { AdminOptions, JobSelection, QueueOffset } from '../../browser.ts'
 import { placeText } from '../../inspection/job-text.ts'
 import { useSession } from '../session/session.ts'
 import { ActionForm, ConfirmForm, type Run } from '../ui/action.tsx'
 import { counted } from '../ui/format.ts'
 import { timeFieldOf } from '../ui/input.ts'
+import { useTopicCheck } from '../ui/unchanged.ts'
 
 interface Props {
   readonly groupId: string
@@ -20,10 +21,9 @@ export function CancelForm({
   running = false,
 }: Props & { readonly running?: boolean }): ReactNode {
   const { admin } = useSession()
-  const run: Run = async (options) =>
-    (await admin.cancelJob(groupId, job, { ...options, running }))
-      ? `Cancelled job ${placeText(job)}`
-      : finished(job)
+  const run = useJobRun(job, `Cancelled job ${placeText(job)}`, (options) =>
+    admin.cancelJob(groupId, job, { ...options, running }),
+  )
   return (
     <ActionForm submit={running ? 'Stop the job' : 'Cancel the job'} run={run} isDestructive>
       <Text size="sm">
@@ -49,8 +49,9 @@ export function CancelManyForm({ groupId, states }: JobSelection & { readonly gr
 
 export function RunNowForm({ groupId, job }: Props): ReactNode {
   const { admin } = useSession()
-  const run: Run = async (options) =>
-    (await admin.runJobNow(groupId, job, options)) ? `Job ${placeText(job)} is due now` : finished(job)
+  const run = useJobRun(job, `Job ${placeText(job)} is due now`, (options) =>
+    admin.runJobNow(groupId, job, options),
+  )
   return (
     <ActionForm submit="Run the job now" run={run}>
       <Text size="sm">
@@ -65,10 +66,9 @@ export function RescheduleForm({ groupId, job }: Props): ReactNode {
   const [time, setTime] = useInputState(timeFieldOf(job.dueMs ?? NaN))
   const [runsNow, setRunsNow] = useInputState(false)
   const isPast = Date.parse(time) <= Date.now()
-  const run: Run = async (options) =>
-    (await admin.rescheduleJob(groupId, job, new Date(time), options))
-      ? `Rescheduled job ${placeText(job)}`
-      : finished(job)
+  const run = useJobRun(job, `Rescheduled job ${placeText(job)}`, (options) =>
+    admin.rescheduleJob(groupId, job, new Date(time), options),
+  )
   return (
     <ActionForm submit="Reschedule the job" run={run} isDisabled={time === '' || (isPast && !runsNow)}>
       <TextInput
@@ -86,6 +86,11 @@ export function RescheduleForm({ groupId, job }: Props): ReactNode {
   )
 }
 
-function finished(job: QueueOffset): string {
-  return `Job ${placeText(job)} was already finished`
+/** @param change - Resolves with false if the job has ended. */
+function useJobRun(job: QueueOffset, done: string, change: (options: AdminOptions) => Promise<boolean>): Run {
+  const check = useTopicCheck('change the job', job.topic)
+  return async (options) => {
+    await check(options)
+    return (await change(options)) ? done : `Job ${placeText(job)} was already finished`
+  }
 }

@@ -3,7 +3,7 @@ import { Alert, NativeSelect, Text, TextInput } from '@mantine/core'
 import { useInputState } from '@mantine/hooks'
 import { useQuery } from '@tanstack/react-query'
 import type { ReactNode } from 'react'
-import type { QueueDescription } from '../../browser.ts'
+import type { Admin, AdminOptions, QueueDescription } from '../../browser.ts'
 import { READ, useSession } from '../session/session.ts'
 import { ActionForm, type Run } from '../ui/action.tsx'
 import { parseInteger } from '../ui/input.ts'
@@ -40,20 +40,19 @@ export function PauseForm({ queue: { groupId, settings } }: Props): ReactNode {
   )
 }
 
-export function RateLimitForm({ queue: { groupId, settings } }: Props): ReactNode {
+export function RateLimitForm({ queue }: Props): ReactNode {
+  const { groupId, settings } = queue
   const { admin } = useSession()
   const { rateLimit = 0, rateLimitIntervalMs = 1000 } = settings
   const [count, setCount] = useInputState(rateLimit === 0 ? '' : String(rateLimit))
   const [interval, setInterval] = useInputState(String(rateLimitIntervalMs))
   const run: Run = async (options) => {
+    await checkLimit(admin, queue, ['rateLimit', 'rateLimitIntervalMs'], options)
     if (count === '') {
       await admin.configureQueue(groupId, { rateLimit: null, rateLimitIntervalMs: null }, options)
       return `Removed the rate limit of queue ${groupId}`
     }
     const limit = { rateLimit: parseInteger('the limit', count, 1), rateLimitIntervalMs: Number(interval) }
-    const [{ settings: now }] = (await admin.describeQueues([groupId], options)) as [QueueDescription]
-    const shown = [settings.rateLimit, settings.rateLimitIntervalMs]
-    checkUnchanged('save the limit', 'it has changed', shown, [now.rateLimit, now.rateLimitIntervalMs])
     await admin.configureQueue(groupId, limit, options)
     return `Limited queue ${groupId} to ${limit.rateLimit} per ${intervalText(limit.rateLimitIntervalMs)}`
   }
@@ -81,11 +80,13 @@ export function RateLimitForm({ queue: { groupId, settings } }: Props): ReactNod
   )
 }
 
-export function KeyLimitForm({ queue: { groupId, settings } }: Props): ReactNode {
+export function KeyLimitForm({ queue }: Props): ReactNode {
+  const { groupId, settings } = queue
   const { admin } = useSession()
   const [count, setCount] = useInputState(settings.keyConcurrency ? String(settings.keyConcurrency) : '')
   const run: Run = async (options) => {
     const keyConcurrency = count === '' ? null : parseInteger('the limit', count, 1)
+    await checkLimit(admin, queue, ['keyConcurrency'], options)
     await admin.configureQueue(groupId, { keyConcurrency }, options)
     return keyConcurrency === null
       ? `Removed the key limit of queue ${groupId}`
@@ -106,6 +107,17 @@ export function KeyLimitForm({ queue: { groupId, settings } }: Props): ReactNode
       />
     </ActionForm>
   )
+}
+
+async function checkLimit(
+  admin: Admin,
+  { groupId, settings }: QueueDescription,
+  names: readonly (keyof QueueDescription['settings'])[],
+  options: AdminOptions,
+): Promise<void> {
+  const now = (await admin.describeQueues([groupId], options))[0]!.settings
+  const [shown, current] = [settings, now].map((each) => names.map((name) => each[name]))
+  checkUnchanged('save the limit', 'it has changed', shown, current)
 }
 
 export function intervalText(intervalMs: number): string {

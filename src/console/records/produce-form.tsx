@@ -79,7 +79,8 @@ export function ProduceForm({ topic }: { readonly topic: TopicDescription }): Re
       const delivery = await producer.send(record, options)
       return `Wrote offset ${delivery.offset} of partition ${delivery.partition}`
     } finally {
-      await producer.close()
+      // Closing would still send a record whose dialog was cancelled.
+      await producer.abort()
     }
   }
 

@@ -1,4 +1,5 @@
 /** What a search looks for, and whether a record matches. */
+import { mapConcurrently } from '../../base/map-concurrently.ts'
 import type { Client, ConsumerRecord } from '../../browser.ts'
 import { isList, isObject, parseJson } from '../../schemas/core/exact-json.ts'
 import { isNumber, isSameNumber, parseDecimal } from '../../schemas/core/exact-number.ts'
@@ -23,6 +24,8 @@ export const SEARCH_KINDS = [
   { value: 'field', label: 'JSON field' },
 ] as const
 
+/** Bytes that only look like a schema ID can differ in each record. */
+const LOOKUPS_AT_ONCE = 64
 const STRING_OR_NUMBER = /"[^"\\]*(?:\\.[^"\\]*)*"|-?\d[\d.eE+-]*/g
 
 /** Null if nothing has been entered. */
@@ -53,11 +56,13 @@ export async function batchMatcherOf(
   }
   if (search?.kind === 'text') {
     const found = new Set<ConsumerRecord>()
-    for (const record of records)
+    const framed = records.filter(({ key, value }) => key?.[0] === 0 || value?.[0] === 0)
+    await mapConcurrently(framed, LOOKUPS_AT_ONCE, async (record) => {
       for (const bytes of [record.key, record.value]) {
-        const json = bytes?.[0] === 0 ? await decodePayload(client, bytes, signal) : null
+        const json = await decodePayload(client, bytes, signal)
         if (json?.toLowerCase().includes(search.text.toLowerCase()) === true) found.add(record)
       }
+    })
     return (record) => found.has(record) || matches(record)
   }
   if (search?.kind !== 'field') return matches

@@ -9,6 +9,8 @@ import type { Settings } from './settings.ts'
 export interface Session {
   readonly client: Client
   readonly admin: Admin
+  /** Only describes the cluster. A broker answers in order, so on a shared connection that would wait behind a stuck request. */
+  readonly probe: Client
   readonly queries: QueryClient
   readonly isReadOnly: boolean
   /** Null without SASL. */
@@ -32,10 +34,9 @@ export function useSession(): Session {
 export function openSession(settings: Settings, sasl?: SaslOptions): Session {
   const scheme = location.protocol === 'https:' ? 'wss' : 'ws'
   const bootstrap = `${scheme}://${location.host}${settings.webSocketPath}`
-  const client = new Client(
-    { bootstrap, clientId: 'millrace-console', sasl },
-    { WebSocket: routedSocket(bootstrap, settings.isAdvertised) },
-  )
+  const ports = { WebSocket: routedSocket(bootstrap, settings.isAdvertised) }
+  const open = (): Client => new Client({ bootstrap, clientId: 'millrace-console', sasl }, ports)
+  const client = open()
   const queries = new QueryClient({
     defaultOptions: {
       // Query even if the browser reports being offline, because the broker may be on this machine.
@@ -49,10 +50,10 @@ export function openSession(settings: Settings, sasl?: SaslOptions): Session {
     },
   })
   const user = sasl === undefined ? null : 'token' in sasl ? TOKEN_USER : sasl.username
-  return { client, admin: client.admin(), queries, isReadOnly: settings.isReadOnly, user }
+  return { client, admin: client.admin(), probe: open(), queries, isReadOnly: settings.isReadOnly, user }
 }
 
-export async function closeSession({ client, queries }: Session): Promise<void> {
+export async function closeSession({ client, probe, queries }: Session): Promise<void> {
   queries.clear()
-  await client.close()
+  await Promise.all([client.close(), probe.close()])
 }

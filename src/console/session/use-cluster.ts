@@ -5,10 +5,10 @@ import { READ, useSession } from './session.ts'
 
 /** Polls the cluster's description. The page also uses this query's success to tell whether it is connected. */
 export function useCluster(): UseQueryResult<ClusterDescription> {
-  const { admin } = useSession()
+  const { probe } = useSession()
   return useQuery({
     queryKey: ['cluster'],
-    queryFn: () => admin.describeCluster(READ),
+    queryFn: () => probe.admin().describeCluster(READ),
     staleTime: 1000,
     retryOnMount: false,
   })

@@ -2,11 +2,10 @@
 import { useQuery } from '@tanstack/react-query'
 import type { ReactNode } from 'react'
 import type { Admin, ListingOptions } from '../../browser.ts'
-import { positionOf, readGroupPartitions } from '../groups/group-lag.ts'
+import { lagColumn, positionOf, readGroupPartitions, type GroupPartition } from '../groups/group-lag.ts'
 import { describeEach } from '../session/describe-each.ts'
 import { READ, useSession } from '../session/session.ts'
 import { DataTable, numberColumn, type Column } from '../ui/data-table.tsx'
-import { sumOf } from '../ui/format.ts'
 import { GapAlert, readListing } from '../ui/listing.tsx'
 import { Empty, Loaded } from '../ui/states.tsx'
 import { Name, QueueBadge, StateBadge } from '../ui/text.tsx'
@@ -21,7 +20,7 @@ interface Row {
   /** The first offset that it has not finished, by partition. */
   readonly positions: readonly { readonly partition: number; readonly offset: number }[]
   /** The group's lag in each of the topic's partitions. */
-  readonly lags: readonly (number | null)[]
+  readonly lags: readonly Pick<GroupPartition, 'committed' | 'lag'>[]
 }
 
 const COLUMNS: readonly Column<Row>[] = [
@@ -40,7 +39,7 @@ const COLUMNS: readonly Column<Row>[] = [
   },
   numberColumn('Members', ({ memberCount }) => memberCount),
   numberColumn('Partitions', ({ lags }) => lags.length),
-  numberColumn('Lag', ({ lags }) => sumOf(lags)),
+  lagColumn(({ lags }) => lags),
 ]
 
 export function ConsumersPanel({ topic }: { readonly topic: string }): ReactNode {
@@ -90,7 +89,7 @@ export async function readConsumers(admin: Admin, topic: string, options: Listin
         partition: one.partition,
         offset: positionOf(one),
       })),
-      lags: offsets[index]!.filter(isOfTopic).map(({ lag }) => lag),
+      lags: offsets[index]!.filter(isOfTopic),
     })),
     ...queues.map((queue) => ({
       ...queue,
@@ -99,7 +98,9 @@ export async function readConsumers(admin: Admin, topic: string, options: Listin
       positions: queue.partitions
         .filter(isOfTopic)
         .map(({ partition, startOffset }) => ({ partition, offset: startOffset ?? 0 })),
-      lags: queue.partitions.filter(isOfTopic).map(({ depth }) => depth),
+      lags: queue.partitions
+        .filter(isOfTopic)
+        .map(({ depth, startOffset }) => ({ committed: startOffset ?? 0, lag: depth })),
     })),
   ]
     .filter(({ lags }) => lags.length > 0)

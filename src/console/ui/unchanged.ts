@@ -1,5 +1,7 @@
 /** Keeps an action from meeting something other than what its dialog showed. */
+import { useState } from 'react'
 import type { Admin, AdminOptions, TopicDescription } from '../../browser.ts'
+import { READ, useSession } from '../session/session.ts'
 
 /** @param attempted - Such as `reset the offsets`. @param what - Such as `the group's offsets have changed`. */
 export function checkUnchanged(attempted: string, what: string, shown: unknown, current: unknown): void {
@@ -17,4 +19,16 @@ export async function checkSameTopic(
   const current = (await admin.describeTopics([name], options))[0]!
   checkUnchanged(attempted, 'the topic was deleted and created again', topicId, current.topicId)
   return current
+}
+
+/** For a form that acts on offsets. Returns a check that their topic is the one that had this name when the form opened. */
+export function useTopicCheck(attempted: string, name: string): (options: AdminOptions) => Promise<unknown> {
+  const { admin } = useSession()
+  const [opening] = useState(() => Promise.allSettled([admin.describeTopics([name], READ)]))
+  return async (options) => {
+    const [shown] = await opening
+    if (shown.status === 'rejected')
+      throw new Error(`Cannot ${attempted}: its topic could not be read. Close this dialog, and try again`)
+    return checkSameTopic(admin, attempted, shown.value[0]!, options)
+  }
 }

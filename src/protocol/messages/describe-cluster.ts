@@ -54,6 +54,8 @@ export const DescribeClusterResponse = message(
     dedicatedControllerId: int32({ tag: OWN_TAG_FIRST, ignorable: true, fallback: -1 }),
     // Millrace extension: the random identity of the metadata quorum, by which a mirror recognizes its source cluster.
     foundingId: uuid({ tag: OWN_TAG_FIRST + 1, ignorable: true }),
+    // Millrace extension: the broker has lost its session and knows no controller, so `controllerId` is a stand-in.
+    isControllerLost: bool({ tag: OWN_TAG_FIRST + 2, ignorable: true, fallback: false }),
   },
 )
 export type DescribeClusterResponse = Infer<typeof DescribeClusterResponse>

@@ -146,7 +146,7 @@ skipUnless(program)('what the console says', () => {
     await go(page, 'groups/billing')
     await eventually(async () => (await rows(page, 'Offsets')).map((cells) => cells.slice(1, 6))).toEqual([
       ['0', '2', '6', '8', '2'],
-      ['1', '–', '0', '2', '2'],
+      ['1', '–', '0', '2', '0–2'],
     ])
     for (const partition of [0, 1]) await submit(await openAction(page, `Reset orders-${partition}`), 'Reset')
     expect((await admin.listGroupOffsets(['billing']))[0].offsets).toMatchObject([
@@ -260,12 +260,15 @@ skipUnless(program)('what the console says', () => {
     await page.getByText('Broker 3 is down').waitFor()
 
     await cluster.broker(2).kill()
+    await eventually(async () => (await admin.describeCluster()).controllerId).toBe(null)
     await go(page, '')
     await eventually(() => stat(page, 'Brokers up')).toBe('Unknown')
     await eventually(() => stat(page, 'Health')).toBe('Unavailable')
     await page.getByText('Cannot reach broker 2').waitFor()
     await screenshot(page, 'lost-quorum')
     expect(await page.locator('main').textContent()).not.toContain('Cannot reach broker 1')
+    await page.reload()
+    await page.getByText('No controller is active', { exact: true }).waitFor()
     for (const link of await page.locator('nav[aria-label=Sections] a').all()) {
       await link.click()
       await page.getByText('No controller is active', { exact: true }).waitFor()

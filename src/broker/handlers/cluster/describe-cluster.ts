@@ -64,6 +64,7 @@ export function handleDescribeCluster(
     ...(leaderId !== null && services.image().dedicatedControllers.includes(leaderId)
       ? { dedicatedControllerId: leaderId }
       : {}),
+    ...(!isController && leaderId === null && !services.isHeard() && { isControllerLost: true }),
     brokers: isServed ? nodes : [],
     ...(request.includeClusterAuthorizedOperations
       ? { clusterAuthorizedOperations: CLUSTER_OPERATIONS }
