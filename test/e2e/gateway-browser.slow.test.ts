@@ -1,6 +1,5 @@
 /** Event streams in Chromium: behind the manual's nginx configuration, from other sites, and in the example. */
 import { once } from 'node:events'
-import { readFileSync, writeFileSync } from 'node:fs'
 import { createServer } from 'node:http'
 import { join } from 'node:path'
 import { setTimeout as sleep } from 'node:timers/promises'
@@ -10,7 +9,7 @@ import { Client, createToken } from '../../src/index.ts'
 import { startBroker } from '../../src/testing.ts'
 import { LineProcess, run } from '../support/child-process.ts'
 import { ClusterProcesses, until } from '../support/cluster-processes.ts'
-import { reservePorts } from '../support/free-ports.ts'
+import { startNginx } from '../support/nginx.ts'
 import { chromium, nginx, skipUnless } from '../support/programs.ts'
 import { REPOSITORY } from '../support/repository.ts'
 import { temporaryDirectory } from '../support/temp-directory.ts'
@@ -18,37 +17,6 @@ import { temporaryDirectory } from '../support/temp-directory.ts'
 const secret = 's'.repeat(40)
 const PATIENCE_MS = 90_000
 const program = chromium()
-
-async function startNginx(upstreams) {
-  const directory = temporaryDirectory('nginx')
-  const [port] = await reservePorts(1)
-  const site = /```nginx\n([^`]*)```/
-    .exec(readFileSync(join(REPOSITORY, 'docs/applications/http.md'), 'utf8'))[1]
-    .replace(/broker-(\d):9092/g, (_, id) => upstreams[id - 1])
-    .replace(
-      'listen 8080;',
-      `listen 127.0.0.1:${port};
-      location = / { default_type text/html; return 200 "<!doctype html>"; }
-      location = /events.js { default_type text/javascript; root ${REPOSITORY}/dist/events; }`,
-    )
-  const paths = ['client_body', 'proxy', 'fastcgi', 'uwsgi', 'scgi']
-    .map((name) => `${name}_temp_path ${name};`)
-    .join(' ')
-  writeFileSync(
-    join(directory, 'nginx.conf'),
-    `daemon off; master_process off; pid pid; error_log log; events {} http { access_log log; ${paths} ${site} }`,
-  )
-  const child = new LineProcess('nginx', ['-p', directory, '-c', 'nginx.conf', '-e', 'log'])
-  onTestFinished(() => child.kill('SIGKILL'))
-  const url = `http://127.0.0.1:${port}`
-  await until('nginx serves', () =>
-    fetch(url).then(
-      ({ ok }) => ok,
-      () => false,
-    ),
-  )
-  return { url, log: () => readFileSync(join(directory, 'log'), 'utf8') }
-}
 
 skipUnless(program)('in Chromium', () => {
   let browser

@@ -8,7 +8,8 @@ import { Client, silentLogger } from '../../src/index.ts'
 import { recipeOf } from '../compat/support/recipe.ts'
 import { LineProcess, run } from '../support/child-process.ts'
 import { reservePorts } from '../support/free-ports.ts'
-import { chromium } from '../support/programs.ts'
+import { startNginx } from '../support/nginx.ts'
+import { chromium, nginx, skipUnless } from '../support/programs.ts'
 import { temporaryDirectory } from '../support/temp-directory.ts'
 import { packCheckout, succeed } from './installation.ts'
 
@@ -25,6 +26,7 @@ const [brokerPort, webPort] = await reservePorts(2)
 const site = `http://${HOST}:${webPort}`
 const gateway = `http://${HOST}:${brokerPort}`
 const env = { BOOTSTRAP: `${HOST}:${brokerPort}`, BROKER_PASSWORD: password, NEXT_TELEMETRY_DISABLED: '1' }
+const deployed = temporaryDirectory('standalone')
 let broker, browser
 
 async function startBroker() {
@@ -39,6 +41,15 @@ async function startBroker() {
     },
   })
   await broker.line()
+}
+
+async function startServer(port, gatewayUrl) {
+  const server = new LineProcess(process.execPath, ['server.js'], {
+    cwd: deployed,
+    env: { ...env, HOSTNAME: HOST, PORT: String(port), TOKEN_SECRET: secret, GATEWAY_URL: gatewayUrl },
+  })
+  await server.line((line) => line.includes('Ready'))
+  return server
 }
 
 async function runNode(args, variables) {
@@ -60,18 +71,13 @@ beforeAll(async () => {
     NEXT_TELEMETRY_DISABLED: '1',
   })
   // Away from the project, whose node_modules would make up for a missing package.
-  const deployed = temporaryDirectory('standalone')
   cpSync(join(project, '.next/standalone'), deployed, { recursive: true, verbatimSymlinks: true })
   cpSync(join(project, '.next/static'), join(deployed, '.next/static'), { recursive: true })
 
   await startBroker()
   for (const line of recipeOf('nextjs.md', 'acl add').trim().split('\n'))
     await millrace(...line.split(' ').slice(1))
-  const server = new LineProcess(process.execPath, ['server.js'], {
-    cwd: deployed,
-    env: { ...env, HOSTNAME: HOST, PORT: String(webPort), TOKEN_SECRET: secret, GATEWAY_URL: gateway },
-  })
-  await server.line((line) => line.includes('Ready'))
+  await startServer(webPort, gateway)
   browser = await playwright.launch({
     executablePath: (await run('which', [chromium().command])).out.toString().trim(),
     args: ['--no-proxy-server', `--host-resolver-rules=MAP * ~NOTFOUND, EXCLUDE ${HOST}`],
@@ -86,11 +92,11 @@ function startWorker() {
 }
 
 /** Submits the form as a new user. */
-async function createReport(title, pages) {
+async function createReport(title, pages, origin = site) {
   const page = await browser.newPage()
   onTestFinished(() => page.close())
   page.setDefaultTimeout(WAIT_MS)
-  await page.goto(site)
+  await page.goto(origin)
   await page.getByLabel('Title').fill(title)
   await page.getByLabel('Pages').fill(String(pages))
   await page.getByRole('button').click()
@@ -182,6 +188,24 @@ it('continues through a restart of the broker, without a restart of anything els
   await expectStatus(page, 'Completed: Costs has 20 pages')
   expect(await page.getByText('Reconnecting').count()).toBe(0)
   await expectStatus(await createReport('Later', 1), 'Completed: Later has 1 pages')
+})
+
+skipUnless(nginx())('behind nginx', () => {
+  it('follows a job through a restart of the broker, and fails a reload meanwhile', LONG, async () => {
+    const [port, innerPort] = await reservePorts(2)
+    const origin = `http://${HOST}:${port}`
+    const server = await startServer(innerPort, origin)
+    onTestFinished(() => server.kill('SIGKILL'))
+    await startNginx(Array(3).fill(env.BOOTSTRAP), { port, root: `proxy_pass http://${HOST}:${innerPort};` })
+    startWorker()
+    const page = await createReport('Proxied', 20, origin)
+    await waitForProgress(page)
+    await broker.kill('SIGKILL')
+    expect((await fetchIn(page, page.url())).status).toBe(500)
+    await startBroker()
+    await expectStatus(page, 'Completed: Proxied has 20 pages')
+    expect((await fetchIn(page, page.url())).text).toContain('Completed: Proxied has 20 pages')
+  })
 })
 
 it("gives a token only to a job's owner, and it reads no other job", LONG, async () => {
