@@ -192,9 +192,7 @@ export class FetchSlots {
     }
     this.#waiting.add(session)
     let freeCount = demand - (takesSuspect ? 0 : uncheckedCount)
-    let slotCount = freeCount - this.#host.prefetchCount()
-    for (const { recordsMax, freeSlots, isAlone, endsAtMs } of this.#grants.values()) {
-      slotCount -= freeSlots
+    for (const { recordsMax, isAlone, endsAtMs } of this.#grants.values()) {
       freeCount -= isAlone ? Infinity : recordsMax
       this.#alarm.set(endsAtMs)
     }
@@ -212,7 +210,9 @@ export class FetchSlots {
     if (wantsTurn && queuePosition === 0 && !want.isOnlySession) this.#turn ??= { session, fetchCount: 0 }
     if (this.#turn !== null) this.#turn.fetchCount++
     const recordsMax = isAlone || this.#turn !== null ? freeCount : Math.ceil(freeCount / this.#waiting.size)
-    const freeSlots = Math.max(0, Math.min(recordsMax, Math.ceil((slotCount * recordsMax) / freeCount)))
+    // Records that another session prefetches could take any slot before this fetch returns.
+    const prefetchCount = this.#host.prefetchCount()
+    const freeSlots = want.isOnlySession || prefetchCount === 0 ? Math.max(0, recordsMax - prefetchCount) : 0
     const grant = { recordsMax, freeSlots, wantedSide, isAlone, urgencyMax, endsAtMs: nowMs + GRANT_MS }
     this.#grants.set(session, grant)
     this.#waiting.delete(session)

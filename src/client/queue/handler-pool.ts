@@ -463,9 +463,10 @@ export class HandlerPool<K, V> {
     call.interruption ??= interruption
     if (!lease.isHeld) return
     const { key, headers } = lease.record!
-    // A named job has its name in place of a key. A cancelled one keeps that name taken.
+    // A named job has its name in place of a key. A cancelled one keeps that name taken, but does not hold up a stop.
     const hasKey = this.settings.limitsKeys === true && key !== null && jobNameOf(headers) === null
-    if (!keepsKey || !(hasKey || call.interruption.cause === 'cancel')) this.#releaseInterrupted(call)
+    const keepsName = call.interruption.cause === 'cancel' && interruption.cause !== 'drain'
+    if (!keepsKey || !(hasKey || keepsName)) this.#releaseInterrupted(call)
     else if (hasKey && lease.reason !== KEY_HELD) {
       lease.reason = KEY_HELD
       if (lease.renewAtMs !== Infinity) lease.renewAtMs = 0

@@ -148,6 +148,8 @@ export const TakePermitsRequest = message(
     count: int32(), // the number of records that the leader could deliver
     unusedCount: int32(), // how many of the leader's previous permits were not used
     cycleMs: int32(), // the time that the leader needs from one grant of permits until it can take the next
+    readySides: int8({ tag: 0 }), // the bits of `SIDES` that the partition has ready
+    urgency: int8({ tag: 1 }), // the index of the partition's priority
   },
 )
 

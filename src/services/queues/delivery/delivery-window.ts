@@ -555,7 +555,7 @@ export class DeliveryWindow {
 
   /**
    * Call this for each new record that has a not-before time. If the record is delayed, the window starts tracking it and all
-   * records before it. So it does if the delay has ended unseen, while it has capacity, so that the record goes by its due time.
+   * records before it. So it does if the delay has ended unseen, so that the record goes by its due time.
    *
    * @param addedMs - The timestamp of the record's batch.
    */
@@ -563,9 +563,12 @@ export class DeliveryWindow {
     const { offset, dueMs } = record
     if (offset < this.#nextOffset || this.isCancelled(offset)) return
     const mayStartSpan = this.#ranges.count(DELAYED) + this.#ranges.dueRangeCount >= TRACKED_DELAYS_MAX
-    const isInSpan = this.spans.offer(record, nowMs, mayStartSpan)
-    const isOverdue = dueMs > addedMs && !mayStartSpan && this.#order === null
-    if (!isInSpan && dueMs <= nowMs && !isOverdue) return
+    const isOverdue = dueMs > addedMs && this.#order === null
+    // Offer it as of the time when it was added, unless that would end a span. Many short spans would reach their limit.
+    const span = isOverdue ? findSpan(this.spans.all, offset) : null
+    const asOfMs = isOverdue && (span === null || isWaitingIn(span, record)) ? Math.max(0, addedMs) : nowMs
+    const isInSpan = this.spans.offer(record, Math.min(nowMs, asOfMs), mayStartSpan)
+    if (!isInSpan && dueMs <= nowMs && (!isOverdue || mayStartSpan)) return
     this.admit(offset)
     if (isInSpan) this.#nextOffset = offset + 1
     else this.admit(offset + 1, dueMs)

@@ -78,7 +78,8 @@ export class Choice {
 
   /** The most records of an available range that may be locked from `offset` on. */
   countMax({ dueMs }: RecordRange, offset: number): number {
-    if (dueMs === 0) return this.#leftCount()
+    // Without a limit for each key, a record that once waited for its key is like any other new one.
+    if (dueMs === 0 || (dueMs < 0 && this.#unparked === EVERYTHING)) return this.#leftCount()
     const cut = dueMs > 0 ? this.#due : this.#unparked
     if (Math.abs(dueMs) === cut.ms) return cut.offset - offset
     return Math.abs(dueMs) < cut.ms ? Infinity : 0
@@ -141,8 +142,9 @@ export class FairChoice {
       Math.floor((leftCount + this.#unparkedTurn) / 2),
       leftCount - Math.max(0, otherCount),
     )
+    const unparkedCut = limitsKeys ? cutOf(unparked, unparkedCount, endOffset) : EVERYTHING
     // Leave the new side open if it seems empty, because records may arrive during the pass.
-    return new Choice(newCount === 0 ? count : leftCount, dueCut, cutOf(unparked, unparkedCount, endOffset))
+    return new Choice(newCount === 0 ? count : leftCount, dueCut, unparkedCut)
   }
 
   /**

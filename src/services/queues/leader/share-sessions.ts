@@ -140,7 +140,6 @@ export class ShareSessions {
       const message = `Cannot continue the share session: epoch ${epoch} is not the next. Open one with a ShareFetch of epoch 0`
       return { error: 'INVALID_SHARE_SESSION_EPOCH', message }
     }
-    entry.mayHaveMissed = false
     entry.epoch = entry.epoch === EPOCH_MAX ? 1 : entry.epoch + 1
     this.keepAlive(entry, 0)
     return entry

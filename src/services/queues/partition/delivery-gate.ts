@@ -21,7 +21,9 @@ export interface GatePorts {
   readonly random: Random
   readonly config: () => ShareConfig
   /** Requests permits from the coordinator. Never rejects. */
-  readonly ask: (request: Omit<PermitRequest, 'ownerId'>) => Promise<{ count: number; waitMs: number }>
+  readonly ask: (
+    request: Pick<PermitRequest, 'count' | 'unusedCount' | 'cycleMs'>,
+  ) => Promise<{ count: number; waitMs: number }>
   /** Called when the gate may have opened. */
   readonly wake: () => void
 }

@@ -22,6 +22,7 @@ import {
   SUSPECT,
   type RecordRange,
 } from '../../../queue-model/record-ranges.ts'
+import { priorityOfTopic } from '../../../queue-model/queue-topics.ts'
 import { SIDES } from '../../../queue-model/side-debts.ts'
 import type { LogSlice } from '../../../log/partition-log.ts'
 import type { ShareConfig } from '../../../metadata/config-share.ts'
@@ -265,7 +266,11 @@ export class SharePartition {
       clock,
       random,
       config,
-      ask: (request) => ports.links.takePermits({ ...sender, ...request }),
+      ask: (request) => {
+        const { priorities } = config()
+        const urgency = priorities.indexOf(priorityOfTopic(groupId, priorities, partition.topic))
+        return ports.links.takePermits({ ...sender, ...request, readySides: this.readySides, urgency })
+      },
       wake: () => this.#wake(),
     })
     this.#alarm = new Alarm(clock, () => this.#tick())

@@ -69,6 +69,8 @@ export async function handleShareAcknowledge(
   if ('error' in member) return shareFailureResponse(member)
   const session = shares.sessions.resume(member.groupId, member.memberId, request.shareSessionEpoch)
   if ('error' in session) return shareFailureResponse(session)
+  // A worker sends an empty request also while it waits for a response.
+  if (request.topics.length > 0) session.mayHaveMissed = false
   const applied = await applyAcknowledgements({ services, context, session }, request, true)
   if (request.shareSessionEpoch === CLOSE_EPOCH) shares.sessions.end(session)
   const results = await commitAcknowledgements(applied)

@@ -82,6 +82,7 @@ export async function handleShareFetch(
       await wait(services, context, '', [], deadlineMs, false)
     return shareFailureResponse(session)
   }
+  session.mayHaveMissed = false
   const call = { services, context, session }
   const applied = await applyAcknowledgements(call, request, false)
   if (request.shareSessionEpoch === CLOSE_EPOCH) shares.sessions.end(session)

@@ -31,8 +31,8 @@ export const QUEUE_ATTEMPT_BUGS: readonly PlantedBug[] = [
   {
     id: 'last-attempts-prefetched',
     file: 'src/client/queue/fetch-slots.ts',
-    find: 'slotCount = freeCount - this.#host.prefetchCount()',
-    replace: 'slotCount = freeCount',
+    find: 'prefetchCount = this.#host.prefetchCount()',
+    replace: 'prefetchCount = 0 * this.#host.prefetchCount()',
     what: 'a worker prefetches last attempts',
     breaks: ['Q18'],
     scenarios: [],

@@ -108,6 +108,28 @@ describe('Q17: no attempt is used without a start while the worker lives', () =>
     expect(await deadLetters()).toEqual([])
   })
 
+  it('when a busy worker loses a response, and returns after its grace', async () => {
+    const { world, send, work, deadLetters } = await start({ deliveryLimit: 1 })
+    const [started, broker] = [new Set(), [world.broker(1).name]]
+    await send(1, 'slow')
+    work(
+      'a',
+      ({ value }) => (started.add(value), value === 'slow 0' && world.machine('a').clock.sleep(20_000)),
+    )
+    await world.run(() => started.size === 1)
+    await world.clock.advance(200)
+    world.cut(broker, ['a'])
+    await send(5)
+    await world.clock.advance(1500)
+    world.heal()
+    world.reset(broker, ['a'])
+    world.partition(broker, ['a'])
+    await world.clock.advance(7000)
+    world.heal()
+    expect((await deadLetters()).filter((value) => !started.has(value))).toEqual([])
+    expect(started.size).toBe(6)
+  })
+
   it('when a response vanishes on a connection that stays open', async () => {
     const { world, send, work, deadLetters } = await start({ deliveryLimit: 1 })
     let count = 0
@@ -141,6 +163,30 @@ describe("Q18: a queue's last attempts", () => {
     world.machine('a').kill()
     work('b', () => undefined)
     expect((await deadLetters()).filter((value) => !started.has(value)).length).toBeLessThanOrEqual(8)
+  })
+
+  it.each(SEEDS)('do not wait behind what other brokers have sent: seed %i', async (seed) => {
+    const { world, send, work, deadLetters } = await start({
+      brokers: 3,
+      seed,
+      deliveryLimit: 2,
+      retryBackoffMs: 20,
+    })
+    const machine = world.machine('a')
+    const started = new Set()
+    let [count, hungCount] = [0, 0]
+    await send(3000)
+    const handler = ({ value, deliveryCount }) => {
+      if (deliveryCount === 2) started.add(value)
+      if (++count > 1000) return (hungCount++, NEVER)
+      if (deliveryCount === 1 && machine.random() < 0.2) throw new Error('down')
+    }
+    work('a', handler, { reconnectGraceMs: 0 })
+    await world.run(() => hungCount === 8)
+    await world.clock.advance(20)
+    machine.kill()
+    work('b', () => undefined)
+    expect((await deadLetters()).filter((value) => !started.has(value))).toEqual([])
   })
 
   it.each([1, 3])('fill all slots of a worker that would prefetch, on %i brokers', async (brokers) => {
@@ -223,6 +269,46 @@ it('delayed jobs that became due without a worker go by their due times', async 
   expect(ran).toEqual(['1', '2', '3', '4'])
 })
 
+it.each(['ascending', 'shuffled'])('Q15: so do more than the leader tracks one by one: %s', async (order) => {
+  const { world, client, send, work } = await start()
+  const [count, startMs, producer] = [5000, world.clock.now(), client.producer()]
+  const sendOne = (_, at) => {
+    const rank = order === 'ascending' ? at : (at * 7919) % count
+    return producer.send({ topic: 'q', value: `${rank}` }, { notBefore: new Date(startMs + 5000 + rank) })
+  }
+  await world.run(Promise.all(Array.from({ length: count }, sendOne)))
+  await send(100)
+  await world.clock.advance(20_000)
+  const ran = []
+  work('a', ({ value }) => ran.push(value), { concurrency: 1, prefetch: 0 })
+  await world.run(() => ran.length === count + 100)
+  expect(ran.findLastIndex((value) => value.startsWith('job'))).toBeLessThan(400)
+  // The first fetches come before the leader has read all of them.
+  const ranks = ran
+    .filter((value) => !value.startsWith('job'))
+    .map(Number)
+    .slice(50)
+  expect(ranks.filter((rank, at) => rank < ranks[at - 1])).toEqual([])
+})
+
+it('Q15: jobs that have waited for their key run after the limit is removed, beside due ones', async () => {
+  const { world, client, send, work } = await start({ keyConcurrency: 1 })
+  const recordOf = (_, at) => ({ topic: 'q', key: `${at % 40}`, value: `keyed ${at}` })
+  await send(20, 'throttled')
+  await world.run(client.producer().sendAll(Array.from({ length: 200 }, recordOf)))
+  const ran = new Set()
+  const handler = async ({ value }) => {
+    await world.machine('a').clock.sleep(50)
+    if (value.startsWith('throttled')) throw new RetryError('later', { afterMs: 1, usesAttempt: false })
+    ran.add(value)
+  }
+  work('a', handler, { concurrency: 2 })
+  await world.run(() => ran.size > 60)
+  await world.run(client.admin().configureQueue('q', { keyConcurrency: 0 }))
+  await world.clock.advance(20_000)
+  expect(ran.size).toBe(200)
+})
+
 it('Q15: postponed jobs that are returned unstarted do not take the share of new ones', async () => {
   const { world, send, work } = await start()
   await send(400, 'throttled')
@@ -244,6 +330,18 @@ it('Q15: postponed jobs that are returned unstarted do not take the share of new
 it.each([
   ['postponed jobs on one of three brokers', { brokers: 3 }, { partitions: 1 }, {}],
   ['new jobs on one of three brokers', { brokers: 3 }, {}, { partitions: 1 }],
+  [
+    'a rate limit, and postponed jobs in one partition',
+    { partitions: 6, rateLimit: 40 },
+    { partitions: 1 },
+    { partitions: 6 },
+  ],
+  [
+    'a rate limit, and new jobs in one partition',
+    { brokers: 3, partitions: 6, rateLimit: 40 },
+    { partitions: 6 },
+    { partitions: 1 },
+  ],
   ['new jobs of few keys', { keyConcurrency: 2 }, { keys: 100 }, { keys: 3 }],
   ['postponed jobs of few keys', { keyConcurrency: 2 }, { keys: 3 }, { keys: 60 }],
 ])('Q15: each side gets a third, with %s', async (_, options, throttled, fresh) => {

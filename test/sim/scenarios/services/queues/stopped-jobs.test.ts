@@ -12,15 +12,19 @@ async function start(handler, { brokers = 1, handlerTimeoutMs, ...settings } = {
   const options = { partitions: 1, outcomes: true, retryBackoffMs: 0, ...settings }
   const jobs = world.client('app').jobs('q', options)
   const starts = []
-  const work = (name) =>
-    void world
-      .client(name)
-      .jobs('q', options)
-      .run((job, context) => (starts.push(job.value), handler(job, context, world.machine(name).clock)), {
+  const handles = []
+  const work = (name) => {
+    const handle = world.client(name).jobs('q', options)
+    handles.push(handle)
+    void handle.run(
+      (job, context) => (starts.push(job.value), handler(job, context, world.machine(name).clock)),
+      {
         concurrency: 1,
         handlerTimeoutMs,
         onError: () => undefined,
-      })
+      },
+    )
+  }
   await world.run(jobs.add('first', { name: 'import' }))
   work('worker')
   await world.run(() => starts.length === 1)
@@ -28,6 +32,7 @@ async function start(handler, { brokers = 1, handlerTimeoutMs, ...settings } = {
     world,
     jobs,
     starts,
+    handles,
     work,
     stop: () => world.run(jobs.cancel('import', { running: true })),
     state: async () => (await world.run(jobs.get('import'))).state,
@@ -69,6 +74,17 @@ it.each(Object.keys(ENDINGS).flatMap((ending) => [1, 3].map((deliveryLimit) => [
     expect(await world.run(result)).toBe('cancelled')
     await expectEnd('cancelled')
     expect(starts).toEqual(['first'])
+  },
+)
+
+it.each([undefined, 5000])(
+  'a stopped job that hangs does not hold up a stop, with a timeout of %s',
+  async (handlerTimeoutMs) => {
+    const { world, handles, stop, expectEnd } = await start(() => NEVER, { handlerTimeoutMs })
+    await stop()
+    await world.clock.advance(8000)
+    await world.run(handles[0].close(), { limitMs: 31_000 })
+    await expectEnd('cancelled')
   },
 )
 
