@@ -54,7 +54,7 @@ const common: UserConfig = {
   publicDir: false,
   build: {
     ssr: true,
-    target: 'node20',
+    target: 'node26',
     reportCompressedSize: false,
     rolldownOptions: {
       transform: {

@@ -50,7 +50,7 @@ export async function wirePeer(): Promise<{
   const onTcp = (socket: Socket): void => {
     socket.setNoDelay(true)
     socket.on('error', () => undefined) // the other end was closed first; the benchmark reads no more of it
-    socket.on('data', (chunk) => (isEcho ? void socket.write(chunk) : count(chunk)))
+    socket.on('data', (chunk: Buffer) => (isEcho ? void socket.write(chunk) : count(chunk)))
   }
   const onWebSocket = (socket: WebSocket): void => {
     socket.on('error', () => undefined) // as above

@@ -198,7 +198,7 @@ export class WebSocketConnection extends SocketConnection {
 
 /** Detaches `ws` from the socket's data events. @returns A function that feeds bytes to `ws` instead. */
 function takeOver(socket: Socket): (bytes: Uint8Array) => void {
-  const listeners = socket.listeners('data')
+  const listeners = socket.listeners('data') as ((bytes: Uint8Array) => void)[]
   socket.removeAllListeners('data')
   return (bytes) => {
     for (const listener of listeners) listener.call(socket, bytes)
