@@ -3,7 +3,7 @@
 
 JOBS=(extended compat kafka outbox chaos mutants sweeps regressions package kubernetes nodes systems long soak)
 # The supported versions of Node beside that of the image: one shard of `nodes` each.
-OTHER_NODES=(oldest 22 24)
+OTHER_NODES=(oldest)
 declare -A SHARD_COUNTS=([extended]=1 [compat]=4 [kafka]=4 [outbox]=1 [chaos]=2 [mutants]=6 [sweeps]=16 [regressions]=1 [package]=2 [kubernetes]=3 [nodes]=${#OTHER_NODES[@]} [systems]=5 [long]=4 [soak]=1)
 # What a release must pass on one commit (CONTRIBUTING.md). `sweeps-10` has 500 seeds, none of which `commit` runs.
 RELEASE=(commit extended compat-1 compat-2 compat-4 kafka-1 chaos-1 sweeps-10 regressions package kubernetes-2 nodes-1 systems)

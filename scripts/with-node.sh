@@ -3,7 +3,7 @@
 #
 #   bash scripts/with-node.sh image npm run bench   the version of deploy/docker/Dockerfile
 #   bash scripts/with-node.sh oldest npm test       the version in `engines` of package.json
-#   bash scripts/with-node.sh 22 npm test           any other, or `newest`
+#   bash scripts/with-node.sh 26.4 npm test         any other, or `newest`
 #   bash scripts/with-node.sh --version image       only prints the version
 #
 # Node comes from conda-forge if micromamba, mamba or conda is installed, and otherwise from npm.
@@ -13,7 +13,7 @@ root=$(cd "$(dirname "${BASH_SOURCE[0]}")/.." && pwd)
 version_of() {
   case $1 in
     image) sed -n 's/^ARG NODE_IMAGE=node:\([0-9][0-9.]*\).*/\1/p' "$root/deploy/docker/Dockerfile" ;;
-    oldest) sed -n 's/^ *"node": "^\([0-9]*\.[0-9]*\).*/\1/p' "$root/package.json" ;;
+    oldest) sed -n 's/^ *"node": ">=\([0-9]*\).*/\1.0/p' "$root/package.json" ;;
     *) echo "$1" ;;
   esac
 }

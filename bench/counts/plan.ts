@@ -29,9 +29,8 @@ export const V8_FLAGS = [
   // A full collection costs as much as hundreds of rounds, and discards optimized code.
   '--initial-old-space-size=2048',
   // Functions are optimized after an eighth of the usual work, which shortens the warm-up as much.
-  ...(Number.parseInt(process.versions.node, 10) === 20
-    ? ['--interrupt-budget=16384']
-    : ['--invocation-count-for-turbofan=375', '--invocation-count-for-maglev=62']),
+  '--invocation-count-for-turbofan=375',
+  '--invocation-count-for-maglev=62',
   '--expose-gc',
 ]
 

@@ -1,4 +1,4 @@
-// Runs the jobs, in a process of its own. It needs Node 22.18 or later to run TypeScript.
+// Runs the jobs, in a process of its own.
 import { setTimeout as sleep } from 'node:timers/promises'
 import { RejectError } from 'millrace'
 import { client, reports } from './lib/reports.ts'

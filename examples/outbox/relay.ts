@@ -1,5 +1,5 @@
 // Publishes the rows of the table `eventWriter`: each once, and in order for its key. Run two, so that one can take over.
-// It needs `npm install pg`, and Node 22.18 or later to run TypeScript. docs/applications/outbox.md explains it.
+// It needs `npm install pg`. docs/applications/outbox.md explains it.
 //
 //   DATABASE_URL=postgres://localhost/shop node examples/outbox/relay.ts
 //   npx millrace tail order-events

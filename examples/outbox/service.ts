@@ -1,5 +1,5 @@
 // An order service that commits each order together with its event, and never connects to a broker.
-// It needs `npm install fastify pg zod`, and Node 22.18 or later to run TypeScript. docs/applications/outbox.md explains it.
+// It needs `npm install fastify pg zod`. docs/applications/outbox.md explains it.
 //
 //   DATABASE_URL=postgres://localhost/shop node examples/outbox/service.ts
 //   curl localhost:3000/orders -H 'Content-Type: application/json' -d '{"id":"1","customer":"ada","total":12}'

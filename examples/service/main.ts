@@ -1,4 +1,4 @@
-// Runs the order service. It needs `npm install fastify zod`, and Node 22.18 or later to run TypeScript.
+// Runs the order service. It needs `npm install fastify zod`.
 //
 //   DATABASE_URL=http://localhost:5984 node examples/service/main.ts
 //   curl localhost:3000/orders -H 'Content-Type: application/json' -d '{"id":"1","customer":"ada","total":12}'

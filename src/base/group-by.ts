@@ -1,4 +1,4 @@
-/** Groups items by a key, as `Map.groupBy` does from Node 21 on. */
+/** Groups items by a key, as `Map.groupBy` does in newer browsers than the bundles need. */
 
 export function groupBy<T, Key>(items: readonly T[], keyOf: (item: T) => Key): Map<Key, T[]> {
   const groups = new Map<Key, T[]>()

@@ -24,7 +24,7 @@ vi.setConfig({ testTimeout: 900_000, hookTimeout: 900_000 })
 const TOOLS = [
   'esbuild@0.25.10',
   'typescript@5.9.3',
-  '@types/node@20.19.43',
+  '@types/node@26.6.13',
   'vitest@4.1.12',
   'playwright-core@1.56.1',
 ]

@@ -1,4 +1,4 @@
-/** A token issuer with a JWKS endpoint. It has the interface of oauth2-mock-server, which test/compat uses: no version of that supports both Node 20 and 26. */
+/** A token issuer with a JWKS endpoint. It has the interface of oauth2-mock-server, which test/compat uses. */
 import { once } from 'node:events'
 import { createServer } from 'node:http'
 import { exportJWK, generateKeyPair, SignJWT } from 'jose'

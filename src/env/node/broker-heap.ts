@@ -16,7 +16,7 @@ const MIB = 2 ** 20
 const GROWTH_PERCENT = 250
 /**
  * The size of each of the young generation's two halves. With less, the requests of 100 producers survive two collections while they
- * wait for replication, and are promoted. V8's own limit is larger from Node 24, and takes more memory for no gain.
+ * wait for replication, and are promoted. V8's own limit is larger, and takes more memory for no gain.
  */
 const SEMI_SPACE_BYTES_MAX = 16 * MIB
 /**
@@ -30,9 +30,9 @@ const BYTES_BETWEEN_CHECKS = MIB / 4
  */
 const GROWTH_WINDOW_MS = 100
 
-/** From V8 13 (Node 24), buffers cause a full collection for every 64 MB received, unless young collections are requested. */
-export const NEEDS_YOUNG_COLLECTIONS = Number.parseInt(process.versions.v8, 10) >= 13
 /**
+ * Buffers cause a full collection for every 64 MB received, unless young collections are requested.
+ *
  * The bytes read between two requested young collections. It exceeds a producer's requests in flight plus a log's tail cache,
  * because buffers that survive two young collections are freed only by full ones.
  */
@@ -59,7 +59,7 @@ export function tuneBrokerHeap(): void {
   setGrowthFactor(1)
   // Collect on one thread: on busy cores, waiting for the helper threads takes longer than the collection (up to 9 ms).
   setFlagsFromString('--no-parallel-scavenge')
-  if (collectYoung !== null || !NEEDS_YOUNG_COLLECTIONS) return
+  if (collectYoung !== null) return
   // V8 offers no other way to request a collection. It exposes `gc` to contexts that are created while the
   // flag is set.
   setFlagsFromString('--expose-gc')

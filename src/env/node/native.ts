@@ -57,8 +57,6 @@ function isSmallGzip({ buffer, byteOffset, length }: Uint8Array): boolean {
   return new DataView(buffer).getUint32(byteOffset + length - GZIP_SIZE_BYTES, true) <= REUSED_BYTES_MAX
 }
 
-/** `ZSTD_c_compressionLevel`, which the types of Node 20 lack. */
-const ZSTD_LEVEL_PARAMETER = 100
 const ZSTD_DEFAULT_LEVEL = 3
 /**
  * One decoder call costs about as much as decoding this many bytes. The number of calls is limited to the output limit divided by
@@ -68,15 +66,15 @@ const ZSTD_CALL_BYTES = 16 * 1024
 const ZSTD_CALLS_MIN = 64
 const RETAINED_RATIO_MAX = 4
 
-/** Node's zstd codec, or null before Node 22.15. */
+/** Node's zstd codec, or null on a runtime that imitates Node without it. */
 export function loadNativeZstd(): NativeCodec | null {
-  const { zstdCompressSync, zstdDecompressSync, createZstdDecompress } = zlib as typeof zlib &
-    Partial<ZstdFunctions>
+  const { zstdCompressSync, zstdDecompressSync, createZstdDecompress } =
+    zlib as unknown as Partial<ZstdFunctions>
   if (!zstdCompressSync || !zstdDecompressSync || !createZstdDecompress) return null
   const decoder = new ReusedDecoder(createZstdDecompress, false)
   return {
     compress: (bytes, level = ZSTD_DEFAULT_LEVEL) =>
-      zstdCompressSync(bytes, { params: { [ZSTD_LEVEL_PARAMETER]: level } }),
+      zstdCompressSync(bytes, { params: { [zlib.constants.ZSTD_c_compressionLevel]: level } }),
     decompress: (bytes, sizeMax, sizeHint = zlib.constants.Z_DEFAULT_CHUNK) =>
       decompressFrames(zstdDecompressSync, bytes, sizeMax, sizeHint),
     tryBorrow: (bytes, sizeMax, sizeHint = 0) =>

@@ -1,6 +1,6 @@
 /**
- * Keeps `postMessage` and `structuredClone` from detaching a buffer that several records share. Node 20 then copies the
- * buffer, and later versions throw a `DataCloneError`.
+ * Keeps `postMessage` and `structuredClone` from detaching a buffer that several records share. They then throw a
+ * `DataCloneError`.
  */
 
 /**

@@ -1,5 +1,5 @@
 /**
- * The registry of native codecs, which `node/native.ts` fills: gzip, zstd from Node 22.15 on, and LZ4 and Snappy if their
+ * The registry of native codecs, which `node/native.ts` fills: gzip, zstd, and LZ4 and Snappy if their
  * packages are installed.
  *
  * They are registered at load time, before any codec is loaded. Native and portable codecs can read each other's output.

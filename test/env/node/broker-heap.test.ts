@@ -7,7 +7,6 @@ import { expect, it } from 'vitest'
 import {
   BYTES_BETWEEN_COLLECTIONS,
   tuneBrokerHeap,
-  NEEDS_YOUNG_COLLECTIONS,
   readIntoBuffers,
 } from '../../../src/env/node/broker-heap.ts'
 import { REPOSITORY } from '../../support/repository.ts'
@@ -33,19 +32,16 @@ function nextForced(): Promise<Collection> {
   })
 }
 
-it.skipIf(!NEEDS_YOUNG_COLLECTIONS)(
-  `asks for a young collection once enough was read${NEEDS_YOUNG_COLLECTIONS ? '' : ' [this V8 needs none]'}`,
-  async () => {
-    tuneBrokerHeap()
-    const collection = nextForced()
+it('asks for a young collection once enough was read', async () => {
+  tuneBrokerHeap()
+  const collection = nextForced()
 
-    readIntoBuffers(BYTES_BETWEEN_COLLECTIONS - 1)
-    readIntoBuffers(1)
+  readIntoBuffers(BYTES_BETWEEN_COLLECTIONS - 1)
+  readIntoBuffers(1)
 
-    expect((await collection).kind).toBe(constants.NODE_PERFORMANCE_GC_MINOR)
-    expect(globalThis.gc, 'nobody else is given it').toBeUndefined()
-  },
-)
+  expect((await collection).kind).toBe(constants.NODE_PERFORMANCE_GC_MINOR)
+  expect(globalThis.gc, 'nobody else is given it').toBeUndefined()
+})
 
 /**
  * The semi-space, in MiB, of a new process whose objects survive for 40 turns: the 90th percentile of all turns. From Node 24, single
