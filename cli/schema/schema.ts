@@ -6,7 +6,7 @@ import type {
   RegistryMode,
   SchemaSettings,
 } from '../../src/index.ts'
-import { findNameMistake } from '../../src/security/typing-mistakes.ts'
+import { findNameMistake } from '../../src/inspection/typing-mistakes.ts'
 import { addConnectOptions, withClient, type ConnectOptions, type OutputOptions } from '../connect.ts'
 import type { Context } from '../context.ts'
 import { CommandError } from '../errors.ts'

@@ -1,7 +1,7 @@
 /** The flags that all `millrace acl` commands share, and the ACLs or filters that they stand for. */
 import { InvalidArgumentError, Option, type Command } from 'commander'
 import type { AclBinding, AclFilter, AclOperation, AclResourceType } from '../../src/index.ts'
-import { findAclMistake } from '../../src/security/typing-mistakes.ts'
+import { findAclMistake } from '../../src/inspection/typing-mistakes.ts'
 import { CommandError } from '../errors.ts'
 import { EXIT } from '../exit-codes.ts'
 

@@ -1,7 +1,7 @@
 /** `millrace user …`: manages the SCRAM credentials that the cluster stores. */
 import { Command, Option } from 'commander'
 import type { ScramMechanism, UserDescription } from '../../src/index.ts'
-import { findNameMistake } from '../../src/security/typing-mistakes.ts'
+import { findNameMistake } from '../../src/inspection/typing-mistakes.ts'
 import { parseCount } from '../arguments.ts'
 import { addConnectOptions, withClient, type ConnectOptions } from '../connect.ts'
 import type { Context } from '../context.ts'

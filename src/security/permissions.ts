@@ -101,14 +101,6 @@ export function scopeOperations(scope: PrincipalScope, type: ResourceTypeName, n
   return isListed ? withImplied(scope.operations.reduce((mask, each) => mask | operationBit(each), 0)) : 0
 }
 
-/** An address as given and, for IPv6, as Java prints it: ACLs written for Kafka spell `::1` as `0:0:0:0:0:0:0:1`. */
-export function hostSpellings(address: string): readonly string[] {
-  if (!address.includes('::')) return [address]
-  const [head = [], tail = []] = address.split('::').map((part) => (part === '' ? [] : part.split(':')))
-  const zeros = Array.from({ length: 8 - head.length - tail.length }, () => '0')
-  return [address, [...head, ...zeros, ...tail].join(':')]
-}
-
 function matchingPatterns({ byPattern, prefixLengths }: AclIndex, type: number, name: string): PatternAcls[] {
   const found = [
     byPattern.get(patternKey(type, PatternType.LITERAL, name)),

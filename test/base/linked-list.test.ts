@@ -1,4 +1,4 @@
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { expect, test } from 'vitest'
 import { LinkedList, type ListNode } from '../../src/base/linked-list.ts'
 import { seedFromEnv } from '../support/seed.ts'

@@ -1,4 +1,4 @@
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { expect, test } from 'vitest'
 import { SmallSet } from '../../src/base/small-set.ts'
 import { seedFromEnv } from '../support/seed.ts'

@@ -1,5 +1,5 @@
 import { describe, expect, it } from 'vitest'
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { Histogram } from '../../bench/core/histogram.ts'
 
 const SEED = Number(process.env['SEED'] ?? 20261121)

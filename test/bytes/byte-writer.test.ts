@@ -1,5 +1,5 @@
 /** The writer: values, ranges, pieces, and the slab that writers share. */
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { describe, expect, test } from 'vitest'
 import { ByteReader } from '../../src/bytes/byte-reader.ts'
 import { ByteWriter, CHUNK_BYTES_MIN } from '../../src/bytes/byte-writer.ts'

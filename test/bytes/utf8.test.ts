@@ -1,5 +1,5 @@
 /** UTF-8 text: there and back, with what is no text. */
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { describe, expect, test } from 'vitest'
 import { decodeUtf8, decodeUtf8Anew, utf8Size, writeUtf8 } from '../../src/bytes/utf8.ts'
 import { seedFromEnv } from '../support/seed.ts'

@@ -1,5 +1,5 @@
 /** UUIDs as text. */
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { describe, expect, test } from 'vitest'
 import { EncodeError } from '../../src/bytes/encode-error.ts'
 import { isUuidText, uuidToText, writeUuid, ZERO_UUID } from '../../src/bytes/uuid.ts'

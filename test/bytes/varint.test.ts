@@ -1,5 +1,5 @@
 /** Variable-length integers: every form there and back, and what malformed ones do (X2). */
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { describe, expect, test } from 'vitest'
 import { ByteReader } from '../../src/bytes/byte-reader.ts'
 import { DecodeError } from '../../src/bytes/decode-error.ts'

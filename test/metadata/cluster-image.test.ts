@@ -1,5 +1,5 @@
 /** The fold of metadata records: what it refuses, that it shares, and that snapshots are equal to replay (M6). */
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { describe, expect, it } from 'vitest'
 import { EMPTY_IMAGE, type ClusterImage } from '../../src/metadata/cluster-image.ts'
 import { ImageBuilder } from '../../src/metadata/image-builder.ts'

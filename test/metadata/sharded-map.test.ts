@@ -1,5 +1,5 @@
 /** The persistent map behind the image. */
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { expect, it } from 'vitest'
 import { ShardedMap } from '../../src/metadata/sharded-map.ts'
 

@@ -5,7 +5,7 @@
  * it was.
  */
 /* eslint-disable @typescript-eslint/no-explicit-any -- values of any message, whose types only the declarations know */
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { ZERO_UUID } from '../../src/bytes/uuid.ts'
 import { OWN_TAG_FIRST } from '../../src/protocol/schema/check.ts'
 import type { Field, Kind, Message, Shape } from '../../src/protocol/schema/fields.ts'

@@ -1,4 +1,5 @@
 /** Decides what a client may do, from the settings, the ACLs in this broker's metadata and the scope of the client's token. */
+import { hostSpellings } from '../../base/host-spellings.ts'
 import { findTopicOfSubject, SUBJECT_RESOURCE_PREFIX } from '../../base/subject-names.ts'
 import type { Clock, LogFields, Logger } from '../../env/index.ts'
 import type { ClusterImage } from '../../metadata/cluster-image.ts'
@@ -10,7 +11,6 @@ import {
   aclOperations,
   deniedOperations,
   EVERY_OPERATION,
-  hostSpellings,
   namedOperations,
   namedTopics,
   operationBit,

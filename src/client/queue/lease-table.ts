@@ -14,7 +14,7 @@
  */
 import { ACKNOWLEDGE_TYPES, ATTEMPT_USES, type Delivery } from '../../protocol/messages/share-acknowledge.ts'
 import { ClientError } from '../client-error.ts'
-import { LockDoubts } from './lock-doubts.ts'
+import { UnknownLocks } from './unknown-locks.ts'
 import { partitionKey, type RecordLease, type SharePartition, type Verdict } from './record-lease.ts'
 import type { QueueOutcome } from './queue-options.ts'
 
@@ -26,7 +26,7 @@ export interface Acknowledgements {
    * lease may change before the response arrives: its handler may finish while a renewal is in flight.
    */
   readonly entries: readonly { readonly lease: RecordLease; readonly type: Verdict | 'renew' }[]
-  /** The deliveries that the worker has received, if `partition` is a doubt of `LockDoubts`. */
+  /** The deliveries that the worker has received, if `partition` is from `UnknownLocks`. */
   readonly received?: readonly Delivery[]
 }
 
@@ -63,7 +63,7 @@ const OUTCOMES: Readonly<Record<Verdict, QueueOutcome>> = {
 }
 
 export class LeaseTable {
-  readonly doubts = new LockDoubts()
+  readonly unknown = new UnknownLocks()
   /** The unsettled leases, by partition key and first offset. */
   readonly #partitions = new Map<string, Map<number, RecordLease>>()
   readonly #onLost: (count: number, cause: Error) => void
@@ -116,8 +116,8 @@ export class LeaseTable {
       const entries = leases.map((lease) => ({ lease, type: lease.verdict ?? ('renew' as const) }))
       due.set(key, { partition: leases[0]!.partition, entries })
     }
-    for (const [key, partition] of this.doubts.due(keys)) {
-      const received = this.doubts.list(key, this.#partitions.get(key)?.values() ?? [])
+    for (const [key, partition] of this.unknown.due(keys)) {
+      const received = this.unknown.list(key, this.#partitions.get(key)?.values() ?? [])
       due.set(key, { partition, entries: due.get(key)?.entries ?? [], received })
     }
     return due
@@ -166,7 +166,7 @@ export class LeaseTable {
    * acquired and completed the record. The broker then reports success without applying this worker's acknowledgement.
    */
   confirm({ partition, entries }: Acknowledgements, times: LockTimes, nowMs: number): void {
-    this.doubts.end(partition)
+    this.unknown.end(partition)
     const overdue: RecordLease[] = []
     for (const { lease, type } of entries) {
       if (type === 'renew') Object.assign(lease, times, { mustSendAlone: false })
@@ -182,7 +182,7 @@ export class LeaseTable {
    * again.
    */
   fail({ partition, entries }: Acknowledgements, error: ClientError): void {
-    if (!error.retriable) this.doubts.end(partition)
+    if (!error.retriable) this.unknown.end(partition)
     const leases = entries.map(({ lease }) => lease)
     // The broker has rejected a renewal because the group has `share.renew.acknowledge.enable=false`. No error code
     // identifies that case, only the message. The locks are still valid, so just stop renewing them.
@@ -214,7 +214,7 @@ export class LeaseTable {
   /** Settles all leases as lost, or only those of the partitions in `keys`. */
   loseAll(cause: Error, keys?: ReadonlySet<string>): void {
     this.#lose(this.#leases(keys), cause)
-    this.doubts.clear(keys)
+    this.unknown.clear(keys)
   }
 
   #leases(keys?: ReadonlySet<string>): RecordLease[] {
@@ -228,7 +228,7 @@ export class LeaseTable {
     for (const lease of unsettled) {
       const { isHeld } = lease
       this.#settle(lease, 'unconfirmed')
-      this.doubts.noteLost(lease)
+      this.unknown.noteLost(lease)
       if (isHeld) lease.abort(cause)
     }
     if (unsettled.length > 0) this.#onLost(unsettled.length, cause)

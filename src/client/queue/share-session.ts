@@ -236,8 +236,8 @@ export class ShareSession {
   #wasLate = false
   #isNudgeScheduled = false
   #isClosing = false
-  /** Until when a closing session tries to end its doubts, on the monotonic clock. */
-  #doubtsUntilMs = Infinity
+  /** Until when a closing session tries to report what it has received, on the monotonic clock. */
+  #reportsUntilMs = Infinity
   #resume: (() => void) | null = null
   #unwatchLink: (() => void) | null = null
 
@@ -282,11 +282,11 @@ export class ShareSession {
   close(): void {
     if (!this.#isClosing) {
       const { clock } = this.#host.cluster.ports
-      this.#doubtsUntilMs = clock.monotonicMs() + CLOSING_WAIT_MS
+      this.#reportsUntilMs = clock.monotonicMs() + CLOSING_WAIT_MS
       const cancel = clock.after(CLOSING_WAIT_MS, () => {
         const channel = this.#lostAfterMs < Infinity ? this.#connection?.channel : undefined
         if (channel?.isUnresponsive === true) {
-          this.#doubtsUntilMs += CLOSING_WAIT_MS
+          this.#reportsUntilMs += CLOSING_WAIT_MS
           channel.close('the broker does not respond')
         }
         this.wake()
@@ -349,9 +349,9 @@ export class ShareSession {
     for (;;) {
       // Wait for the end of the event loop turn, so that all handlers that finish in this turn share one request.
       await new Promise<void>((resolve) => clock.endOfTurn(resolve))
-      const hasDoubts = (): boolean =>
-        clock.monotonicMs() < this.#doubtsUntilMs && this.#leases.doubts.due(this.#ledKeys).length > 0
-      if (this.#isClosing && this.#leases.count === 0 && this.#connection === null && !hasDoubts()) break
+      const mustReport = (): boolean =>
+        clock.monotonicMs() < this.#reportsUntilMs && this.#leases.unknown.due(this.#ledKeys).length > 0
+      if (this.#isClosing && this.#leases.count === 0 && this.#connection === null && !mustReport()) break
       const startMs = clock.monotonicMs()
       this.#pollStops()
       try {
@@ -366,7 +366,7 @@ export class ShareSession {
         this.#host.slots.noteSuspects(this)
         this.#host.slots.urgencies.noteFailure(this)
         this.#wasLate ||= clock.monotonicMs() - startMs >= this.#lostAfterMs
-        if (this.#lostAfterMs < Infinity) this.#leases.doubts.add(this.#registered.values())
+        if (this.#lostAfterMs < Infinity) this.#leases.unknown.add(this.#registered.values())
         if (isFatal(error)) this.#leases.loseAll(error, this.#ledKeys)
         this.#leases.renewNow(this.#ledKeys)
         this.#acknowledgeNotBeforeMs = this.#backOff(error)
@@ -392,7 +392,7 @@ export class ShareSession {
       return null
     }
     const connection = this.#connection
-    if (connection !== null && this.#lostAfterMs === Infinity) this.#leases.doubts.clear(this.#ledKeys)
+    if (connection !== null && this.#lostAfterMs === Infinity) this.#leases.unknown.clear(this.#ledKeys)
     const isFetching = !this.#isClosing && this.#assigned.size > 0
     const isBackingOff = nowMs < this.#fetchNotBeforeMs && !this.#isProductive
     const mayFetch = isFetching && !isBackingOff
@@ -498,7 +498,7 @@ export class ShareSession {
 
   #fetchAssigned(connection: ReadyLink, due: Due, plan: FetchPlan): Promise<void> {
     const assigned = this.#assigned
-    const { fetching } = this.#leases.doubts
+    const { fetching } = this.#leases.unknown
     if (plan.recordsMax > 0) fetching.add(assigned)
     return this.#fetch(connection, assigned, due, plan).finally(() => {
       fetching.delete(assigned)
@@ -645,7 +645,7 @@ export class ShareSession {
   ): ClientError {
     const attempted = `Cannot fetch ${partition.topic}-${partition.partition} for group '${this.#host.group}'`
     const error = brokerError(attempted, result.errorCode, result.errorMessage, partition)
-    this.#leases.doubts.add([partition])
+    this.#leases.unknown.add([partition])
     this.#host.cluster.learnLeader(partition, result.currentLeader, endpoints)
     return error
   }

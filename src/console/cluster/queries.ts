@@ -25,10 +25,10 @@ export function useTopics(): UseQueryResult<TopicDescription[]> {
 }
 
 export function useQuorum(): UseQueryResult<QuorumDescription> {
-  const { admin } = useSession()
+  const { quorumProbe } = useSession()
   return useQuery({
     queryKey: ['quorum'],
-    queryFn: () => admin.describeQuorum(READ),
+    queryFn: () => quorumProbe.admin().describeQuorum(READ),
     staleTime: 1000,
     retryOnMount: false,
   })
@@ -107,10 +107,14 @@ function useIsClusterHidden(): boolean {
 }
 
 function useIsClusterHiddenQuery(): UseQueryResult<boolean> {
-  const { admin } = useSession()
+  const { quorumProbe } = useSession()
   return useQuery({
     queryKey: ['is-cluster-hidden'],
-    queryFn: () => admin.describeQuorum(READ).then(() => false, isDenied),
+    queryFn: () =>
+      quorumProbe
+        .admin()
+        .describeQuorum(READ)
+        .then(() => false, isDenied),
     staleTime: DENIED_POLL_MS,
     refetchInterval: DENIED_POLL_MS,
   })

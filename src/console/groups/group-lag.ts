@@ -4,7 +4,7 @@ import type { Admin, GroupDescription, OffsetRange, TopicPartition } from '../..
 import { describeEach } from '../session/describe-each.ts'
 import { READ } from '../session/session.ts'
 import { numberColumn, type Column } from '../ui/data-table.tsx'
-import { formatCount, sumOf } from '../ui/format.ts'
+import { formatCompact, formatCount, sumOf } from '../ui/format.ts'
 
 export interface GroupPartition extends OffsetRange {
   /** Null if the partition has no committed offset. */
@@ -18,12 +18,14 @@ type Lagging = Pick<GroupPartition, 'committed' | 'lag'>
 export function formatLag(partitions: readonly Lagging[]): string {
   const most = sumOf(partitions.map(({ lag }) => lag))
   const least = sumOf(partitions.map(({ committed, lag }) => (committed === null ? 0 : lag)))
-  return most === null || least === most ? formatCount(most) : `${formatCount(least)}–${formatCount(most)}`
+  // Two long numbers would not fit a column.
+  const short = most !== null && most >= 1e6 ? formatCompact : formatCount
+  return most === null || least === most ? formatCount(most) : `${short(least!)}–${short(most)}`
 }
 
 export function lagColumn<T>(partitionsOf: (row: T) => readonly Lagging[]): Column<T> {
   const most = numberColumn('Lag', (row: T) => sumOf(partitionsOf(row).map(({ lag }) => lag)))
-  return { ...most, cell: (row) => formatLag(partitionsOf(row)) }
+  return { ...most, width: 'minmax(128px, 0.7fr)', cell: (row) => formatLag(partitionsOf(row)) }
 }
 
 export function partitionKey({ topic, partition }: TopicPartition): string {

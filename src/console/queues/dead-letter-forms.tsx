@@ -9,11 +9,13 @@ import { ActionForm, type Run } from '../ui/action.tsx'
 import { counted, visible } from '../ui/format.ts'
 import { parseInteger } from '../ui/input.ts'
 import { ErrorAlert } from '../ui/states.tsx'
+import { checkSameTopics, type ShownTopic } from '../ui/unchanged.ts'
 import { useScan } from './use-scan.tsx'
 
 interface Props {
   readonly verb: 'Redrive' | 'Discard'
   readonly groupId: string
+  readonly topics: readonly ShownTopic[]
   /** Default: all. */
   readonly filter?: LetterFilter
   readonly only?: readonly DeadLetter[]
@@ -21,7 +23,7 @@ interface Props {
 
 const TYPING_PAUSE_MS = 300
 
-export function DeadLetterForm({ verb, groupId, filter = { text: '' }, only }: Props): ReactNode {
+export function DeadLetterForm({ verb, groupId, topics, filter = { text: '' }, only }: Props): ReactNode {
   const { admin, client } = useSession()
   const [typedLimit, setLimit] = useInputState('')
   const [limitText] = useDebouncedValue(typedLimit, TYPING_PAUSE_MS)
@@ -39,6 +41,7 @@ export function DeadLetterForm({ verb, groupId, filter = { text: '' }, only }: P
   const tally = query.data?.found
   const isCounted = query.isSuccess && tally?.isDone === true && limitText === typedLimit
   const run: Run = async (options) => {
+    await checkSameTopics(admin, `${verb.toLowerCase()} the dead letters`, topics, options)
     const selection = { ...tally!.selection, ...options }
     if (verb === 'Discard')
       return `Discarded ${counted(await admin.discardDeadLetters(groupId, selection), 'dead letter')}`

@@ -25,6 +25,7 @@ import { Empty, Loaded, Panel } from '../ui/states.tsx'
 import { Name } from '../ui/text.tsx'
 import { DeadLetterForm } from './dead-letter-forms.tsx'
 import { discardNeeds, redriveNeeds } from './dead-letter-needs.ts'
+import type { ShownTopic } from '../ui/unchanged.ts'
 import { ErrorCounts } from './error-counts.tsx'
 import { Facts, StackTrace } from './facts.tsx'
 import { usePages } from './use-pages.tsx'
@@ -32,6 +33,7 @@ import { isCheap, ScanStatus, useScan } from './use-scan.tsx'
 
 interface Props {
   readonly queue: QueueDescription
+  readonly topics: readonly ShownTopic[]
   /** What to search for; empty for all dead letters. */
   readonly text: string
 }
@@ -97,7 +99,7 @@ export function DeadLettersPanel(props: Props): ReactNode {
   return <Panel title="Dead letters">{explainAbsence(topic, null)}</Panel>
 }
 
-function Letters({ queue, text, topic }: Props & { readonly topic: string }): ReactNode {
+function Letters({ queue, topics, text, topic }: Props & { readonly topic: string }): ReactNode {
   const { groupId, deadLetters } = queue
   const { client, isReadOnly } = useSession()
   const [drawer, open] = useRecordDrawer(failureOf)
@@ -111,7 +113,7 @@ function Letters({ queue, text, topic }: Props & { readonly topic: string }): Re
   const after = passed.at(-1)
   const columns = useIsPhone() ? PHONE_COLUMNS : COLUMNS
   const scan = useScan(
-    ['dead-letters', groupId, topic, filter, isNewest, passed.map(letterId), deadLetters === 0],
+    ['dead-letters', groupId, topic, topics, filter, isNewest, passed.map(letterId), deadLetters === 0],
     async function* (signal) {
       const search = { ...READ, ...filter, after, limit: PAGE_LETTERS, signal }
       const steps = isNewest
@@ -156,10 +158,10 @@ function Letters({ queue, text, topic }: Props & { readonly topic: string }): Re
       {chosen.length > 0 || (isFiltered && rows.length > 0) ? (
         <>
           <Action needs={discardNeeds(groupId, topic)} label={`Discard ${scope}`} icon={Trash2}>
-            <DeadLetterForm verb="Discard" groupId={groupId} {...selection} />
+            <DeadLetterForm verb="Discard" groupId={groupId} topics={topics} {...selection} />
           </Action>
           <Action needs={redriveNeeds(groupId, topic)} label={`Redrive ${scope}`} icon={Redo2}>
-            <DeadLetterForm verb="Redrive" groupId={groupId} {...selection} />
+            <DeadLetterForm verb="Redrive" groupId={groupId} topics={topics} {...selection} />
           </Action>
         </>
       ) : (

@@ -8,20 +8,22 @@ import { useSession } from '../session/session.ts'
 import { ActionForm, ConfirmForm, type Run } from '../ui/action.tsx'
 import { counted } from '../ui/format.ts'
 import { timeFieldOf } from '../ui/input.ts'
-import { useTopicCheck } from '../ui/unchanged.ts'
+import { checkSameTopics, type ShownTopic } from '../ui/unchanged.ts'
 
 interface Props {
   readonly groupId: string
+  readonly topics: readonly ShownTopic[]
   readonly job: QueueOffset & { readonly dueMs: number | null }
 }
 
 export function CancelForm({
   groupId,
+  topics,
   job,
   running = false,
 }: Props & { readonly running?: boolean }): ReactNode {
   const { admin } = useSession()
-  const run = useJobRun(job, `Cancelled job ${placeText(job)}`, (options) =>
+  const run = useJobRun(topics, job, `Cancelled job ${placeText(job)}`, (options) =>
     admin.cancelJob(groupId, job, { ...options, running }),
   )
   return (
@@ -36,10 +38,12 @@ export function CancelForm({
   )
 }
 
-export function CancelManyForm({ groupId, states }: JobSelection & { readonly groupId: string }): ReactNode {
+export function CancelManyForm({ groupId, topics, states }: JobSelection & Omit<Props, 'job'>): ReactNode {
   const { admin } = useSession()
-  const run: Run = async (options) =>
-    `Cancelled ${counted((await admin.cancelJobs(groupId, { states }, options)).cancelledCount, 'job')}`
+  const run: Run = async (options) => {
+    await checkSameTopics(admin, 'cancel the jobs', topics, options)
+    return `Cancelled ${counted((await admin.cancelJobs(groupId, { states }, options)).cancelledCount, 'job')}`
+  }
   return (
     <ConfirmForm submit="Cancel the jobs" run={run} phrase={groupId}>
       {`This cancels every ${states.join(' and ')} job of the queue, also those on other pages. Their records stay in the topic.`}
@@ -47,9 +51,9 @@ export function CancelManyForm({ groupId, states }: JobSelection & { readonly gr
   )
 }
 
-export function RunNowForm({ groupId, job }: Props): ReactNode {
+export function RunNowForm({ groupId, topics, job }: Props): ReactNode {
   const { admin } = useSession()
-  const run = useJobRun(job, `Job ${placeText(job)} is due now`, (options) =>
+  const run = useJobRun(topics, job, `Job ${placeText(job)} is due now`, (options) =>
     admin.runJobNow(groupId, job, options),
   )
   return (
@@ -61,12 +65,12 @@ export function RunNowForm({ groupId, job }: Props): ReactNode {
   )
 }
 
-export function RescheduleForm({ groupId, job }: Props): ReactNode {
+export function RescheduleForm({ groupId, topics, job }: Props): ReactNode {
   const { admin } = useSession()
   const [time, setTime] = useInputState(timeFieldOf(job.dueMs ?? NaN))
   const [runsNow, setRunsNow] = useInputState(false)
   const isPast = Date.parse(time) <= Date.now()
-  const run = useJobRun(job, `Rescheduled job ${placeText(job)}`, (options) =>
+  const run = useJobRun(topics, job, `Rescheduled job ${placeText(job)}`, (options) =>
     admin.rescheduleJob(groupId, job, new Date(time), options),
   )
   return (
@@ -87,10 +91,15 @@ export function RescheduleForm({ groupId, job }: Props): ReactNode {
 }
 
 /** @param change - Resolves with false if the job has ended. */
-function useJobRun(job: QueueOffset, done: string, change: (options: AdminOptions) => Promise<boolean>): Run {
-  const check = useTopicCheck('change the job', job.topic)
+function useJobRun(
+  topics: readonly ShownTopic[],
+  job: QueueOffset,
+  done: string,
+  change: (options: AdminOptions) => Promise<boolean>,
+): Run {
+  const { admin } = useSession()
   return async (options) => {
-    await check(options)
+    await checkSameTopics(admin, 'change the job', topics, options)
     return (await change(options)) ? done : `Job ${placeText(job)} was already finished`
   }
 }

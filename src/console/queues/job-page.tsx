@@ -13,9 +13,12 @@ import { hrefOf, useParameter } from '../route.ts'
 import { READ, useSession } from '../session/session.ts'
 import { formatDuration, formatTime } from '../ui/format.ts'
 import { currentOf, Loaded, Page, Panel } from '../ui/states.tsx'
+import { readShownTopics, type ShownTopic } from '../ui/unchanged.ts'
 import { Facts } from './facts.tsx'
 import { JobStack } from './job-stack.tsx'
 import { JobControls, STATE_LABELS } from './jobs-panel.tsx'
+
+type JobView = JobDetails & { readonly topics: readonly ShownTopic[] }
 
 const COLORS = { waiting: 'gray', delayed: 'gray', running: 'blue', failed: 'red' }
 
@@ -33,14 +36,16 @@ export function JobPage({
     queryKey,
     gcTime: 0,
     structuralSharing: false,
-    queryFn: async ({ signal }): Promise<JobDetails> => {
+    queryFn: async ({ signal }): Promise<JobView> => {
       const [queue] = await admin.describeQueues([groupId], READ)
-      const known = queries.getQueryData<JobDetails>(queryKey)?.record
+      const topics = await readShownTopics(admin, [place.topic])
+      const last = queries.getQueryData<JobView>(queryKey)
+      const known = last?.topics[0]?.topicId === topics[0]?.topicId ? last?.record : undefined
       const options = { ...READ, signal }
       const jobs = name === '' ? [] : await findNamedJobs(client, queue!, name, options)
       const named = jobs.find((one) => placeText(one) === placeText(place))
       const details = await inspectJob(client, queue!, place, options, known, named)
-      return { ...details, record: known ?? (details.record && detached(details.record)) }
+      return { ...details, topics, record: known ?? (details.record && detached(details.record)) }
     },
   })
   const job = currentOf(query)?.job
@@ -54,7 +59,17 @@ export function JobPage({
         )
       }
       leadsWithActions
-      actions={job && <JobControls groupId={groupId} job={job} name={query.data!.name} look="default" />}
+      actions={
+        job && (
+          <JobControls
+            groupId={groupId}
+            topics={query.data!.topics}
+            job={job}
+            name={query.data!.name}
+            look="default"
+          />
+        )
+      }
     >
       <Loaded query={query}>
         {(details) => (

@@ -17,6 +17,7 @@ import { DataTable, useIsPhone, type Column } from '../ui/data-table.tsx'
 import { counted, formatCount, formatDuration, formatTime } from '../ui/format.ts'
 import { Empty, ErrorAlert, Loaded, Panel } from '../ui/states.tsx'
 import { Name } from '../ui/text.tsx'
+import type { ShownTopic } from '../ui/unchanged.ts'
 import { CancelForm, CancelManyForm, RescheduleForm, RunNowForm } from './job-forms.tsx'
 import { usePages } from './use-pages.tsx'
 import { isCheap, ScanStatus, useScan } from './use-scan.tsx'
@@ -46,7 +47,12 @@ function pageOf(groupId: string, job: Row): string {
 }
 
 /** Names and values come first. Columns that are empty on this page are left out, so that the actions stay in view. */
-function columnsOf(queue: QueueDescription, rows: readonly Row[], isPhone: boolean): Column<Row>[] {
+function columnsOf(
+  queue: QueueDescription,
+  topics: readonly ShownTopic[],
+  rows: readonly Row[],
+  isPhone: boolean,
+): Column<Row>[] {
   const { groupId, settings } = queue
   const name = (job: Row): ReactNode => (
     <a className="name" href={pageOf(groupId, job)}>
@@ -66,6 +72,7 @@ function columnsOf(queue: QueueDescription, rows: readonly Row[], isPhone: boole
       <Group gap={2} wrap="nowrap">
         <JobControls
           groupId={groupId}
+          topics={topics}
           job={job}
           name={job.name ?? (job.key && toText(job.key))}
           look="icon"
@@ -111,9 +118,11 @@ function columnsOf(queue: QueueDescription, rows: readonly Row[], isPhone: boole
 /** @param text - What to search for; empty for all jobs. */
 export function JobsPanel({
   queue,
+  topics,
   text,
 }: {
   readonly queue: QueueDescription
+  readonly topics: readonly ShownTopic[]
   readonly text: string
 }): ReactNode {
   const { groupId, deadLetters } = queue
@@ -122,7 +131,7 @@ export function JobsPanel({
   const state = Object.hasOwn(STATE_LABELS, parameter) ? (parameter as JobState) : undefined
   const { after, buttons } = usePages<QueueOffset>(`${parameter} ${text}`)
   const scan = useScan(
-    ['jobs', groupId, state, text, after && placeText(after)],
+    ['jobs', groupId, topics, state, text, after && placeText(after)],
     (signal) =>
       searchJobs(client, groupId, {
         ...READ,
@@ -137,7 +146,7 @@ export function JobsPanel({
   const { rows: listed = [], next = null, searchedCount = 0 } = scan.query.data?.found ?? {}
   // The job with exactly this name comes first. The listing may not have reached it, and lacks it once it has ended.
   const lookup = useQuery({
-    queryKey: ['named-jobs', groupId, text],
+    queryKey: ['named-jobs', groupId, topics, text],
     queryFn: ({ signal }) => listNamedJobs(client, queue, text, { ...READ, signal }),
     enabled: text !== '',
     gcTime: 0,
@@ -147,7 +156,7 @@ export function JobsPanel({
     ...[...named.values()].filter((job) => after === undefined && (state ?? job.state) === job.state),
     ...listed.filter((job) => !named.has(placeText(job))),
   ]
-  const columns = columnsOf(queue, rows, useIsPhone())
+  const columns = columnsOf(queue, topics, rows, useIsPhone())
   const aside = (
     <Group gap="xs">
       {state !== 'running' && state !== 'failed' && text === '' && rows.length > 0 && (
@@ -156,7 +165,11 @@ export function JobsPanel({
           label={state ? `Cancel all ${state}` : 'Cancel all'}
           icon={X}
         >
-          <CancelManyForm groupId={groupId} states={state ? [state] : ['waiting', 'delayed']} />
+          <CancelManyForm
+            groupId={groupId}
+            topics={topics}
+            states={state ? [state] : ['waiting', 'delayed']}
+          />
         </Action>
       )}
       {buttons(scan.isRunning ? null : next)}
@@ -214,13 +227,14 @@ export function JobsPanel({
 
 interface ControlsProps {
   readonly groupId: string
+  readonly topics: readonly ShownTopic[]
   readonly job: QueueOffset & Pick<Row, 'state' | 'dueMs'>
   /** Its name or key. */
   readonly name: string | null
   readonly look: 'icon' | 'default'
 }
 
-export function JobControls({ groupId, job, name: detail, look }: ControlsProps): ReactNode {
+export function JobControls({ groupId, topics, job, name: detail, look }: ControlsProps): ReactNode {
   const shared = {
     needs: [onGroup('READ', groupId), onTopic('READ', job.topic)],
     look,
@@ -230,21 +244,21 @@ export function JobControls({ groupId, job, name: detail, look }: ControlsProps)
   if (job.state === 'running')
     return (
       <Action {...shared} label={`Stop ${name}`} icon={Square}>
-        <CancelForm groupId={groupId} job={job} running />
+        <CancelForm groupId={groupId} topics={topics} job={job} running />
       </Action>
     )
   if (job.state !== 'waiting' && job.state !== 'delayed') return null
   return (
     <>
       <Action {...shared} label={`Cancel ${name}`} icon={X}>
-        <CancelForm groupId={groupId} job={job} />
+        <CancelForm groupId={groupId} topics={topics} job={job} />
       </Action>
       <Action {...shared} label={`Reschedule ${name}`} icon={CalendarClock}>
-        <RescheduleForm groupId={groupId} job={job} />
+        <RescheduleForm groupId={groupId} topics={topics} job={job} />
       </Action>
       {job.state === 'delayed' && (
         <Action {...shared} label={`Run ${name} now`} icon={Play}>
-          <RunNowForm groupId={groupId} job={job} />
+          <RunNowForm groupId={groupId} topics={topics} job={job} />
         </Action>
       )}
     </>

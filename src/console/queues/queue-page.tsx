@@ -24,6 +24,7 @@ import { withSample, type Sample } from '../ui/history.ts'
 import { currentOf, Empty, ErrorAlert, Loaded, Page, Panel } from '../ui/states.tsx'
 import { QueueBadge, Stat } from '../ui/text.tsx'
 import { TimeChart } from '../ui/time-chart.tsx'
+import { readShownTopics, type ShownTopic } from '../ui/unchanged.ts'
 import { withActivity, type ActivityHistory } from './activity-history.ts'
 import { DeadLetterForm } from './dead-letter-forms.tsx'
 import {
@@ -40,6 +41,8 @@ import { NotesAlert } from '../cluster/findings-alert.tsx'
 
 interface QueueView {
   readonly queue: QueueDescription
+  /** The panels read their rows again when one of these changes, so no row is older than its topic. */
+  readonly topics: readonly ShownTopic[]
   readonly depths: readonly Sample[]
   readonly history: ActivityHistory | undefined
 }
@@ -75,14 +78,16 @@ export function QueuePage({ groupId }: { readonly groupId: string }): ReactNode 
     queryFn: async (): Promise<QueueView> => {
       const queue = (await admin.describeQueues([groupId], READ))[0]!
       const { depths, history } = queries.getQueryData<QueueView>(queryKey) ?? {}
+      const names = [...queue.partitions.map(({ topic }) => topic), queue.settings.deadLetterTopic ?? '']
       return {
         queue,
+        topics: await readShownTopics(admin, names.filter(Boolean)),
         depths: withSample(depths, Date.now(), queue.depth),
         history: queue.activity && withActivity(history, Date.now(), queue.activity),
       }
     },
   })
-  const queue = currentOf(query)?.queue
+  const { queue, topics = [] } = currentOf(query) ?? {}
   // The actions at the top cover the dead letters that the page lists.
   const filter = { text: useParameter('q')[0].trim(), error: useParameter('error')[0] || undefined }
   const deadLetterTopic = queue?.settings.deadLetterTopic ?? ''
@@ -110,7 +115,7 @@ export function QueuePage({ groupId }: { readonly groupId: string }): ReactNode 
   const actions = deadLetterTopic !== '' && (
     <>
       <Action needs={discardNeeds(groupId, deadLetterTopic)} label="Discard dead letters" icon={Trash2}>
-        <DeadLetterForm verb="Discard" groupId={groupId} filter={filter} />
+        <DeadLetterForm verb="Discard" groupId={groupId} topics={topics} filter={filter} />
       </Action>
       <Action
         needs={redriveNeeds(groupId, deadLetterTopic)}
@@ -118,7 +123,7 @@ export function QueuePage({ groupId }: { readonly groupId: string }): ReactNode 
         icon={Redo2}
         look="primary"
       >
-        <DeadLetterForm verb="Redrive" groupId={groupId} filter={filter} />
+        <DeadLetterForm verb="Redrive" groupId={groupId} topics={topics} filter={filter} />
       </Action>
     </>
   )
@@ -140,7 +145,7 @@ export function QueuePage({ groupId }: { readonly groupId: string }): ReactNode 
   )
 }
 
-function Details({ queue, depths, history }: QueueView): ReactNode {
+function Details({ queue, topics, depths, history }: QueueView): ReactNode {
   const { activity } = queue
   const { rateLimit = 0, rateLimitIntervalMs = 1000, keyConcurrency = 0 } = queue.settings
   const limits = [
@@ -193,8 +198,8 @@ function Details({ queue, depths, history }: QueueView): ReactNode {
       {problem !== null && <ErrorAlert error={new Error(problem)} />}
       <NotesAlert notes={[...findQueueNotes([queue], Date.now()), ...findUnreadJobs(queue)]} />
       <FilterInput label="Find a job by name, ID or content" width="min(100%, 420px)" />
-      <JobsPanel queue={queue} text={text} />
-      <DeadLettersPanel queue={queue} text={text} />
+      <JobsPanel queue={queue} topics={topics} text={text} />
+      <DeadLettersPanel queue={queue} topics={topics} text={text} />
       <div className="columns">
         <TimeChart title="Depth over time" samples={depths} />
         {history !== undefined &&

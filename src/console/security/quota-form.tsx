@@ -2,9 +2,10 @@
 import { Group, NativeSelect, Text, TextInput } from '@mantine/core'
 import { useState, type ReactNode } from 'react'
 import type { QuotaDescription, QuotaEntity, QuotaLimits, QuotaTarget } from '../../browser.ts'
-import { findNameMistake } from '../../security/typing-mistakes.ts'
+import { findNameMistake } from '../../inspection/typing-mistakes.ts'
 import { useSession } from '../session/session.ts'
 import { ActionForm, type Run } from '../ui/action.tsx'
+import { checkUnchanged } from '../ui/unchanged.ts'
 
 /** The user or client ID of a quota: a name, null for the default, or undefined if the quota applies regardless of it. */
 type Part = QuotaEntity['user']
@@ -55,6 +56,16 @@ export function QuotaForm({ existing }: { readonly existing?: QuotaDescription }
       .filter(([name, limit]) => limit !== (existing?.[name] ?? null))
     if (edited.length === 0)
       throw new Error(`Cannot set the quota: ${existing ? 'change' : 'enter'} at least one limit`)
+    if (existing !== undefined) {
+      const all = await (entity.ip === undefined
+        ? admin.describeQuotas(entity, options)
+        : admin.describeIpQuotas(options))
+      const current = all.find(
+        (one: QuotaTarget) => one.user === user && one.clientId === clientId && one.ip === entity.ip,
+      )
+      for (const [name] of edited)
+        checkUnchanged('set the quota', 'it has changed', existing[name] ?? null, current?.[name] ?? null)
+    }
     await admin.alterQuotas(entity, Object.fromEntries(edited), options)
     return `Set the quota of ${describeEntity(entity)}`
   }

@@ -11,8 +11,8 @@ import { Action, ActionForm, ConfirmForm, type Run } from '../ui/action.tsx'
 import { DataTable, nameColumn, type Column } from '../ui/data-table.tsx'
 import { FilterInput, useFilter } from '../ui/filter-input.tsx'
 import { Empty, Loaded, Page } from '../ui/states.tsx'
-import { listConfiguredUsers } from '../../inspection/configured-users.ts'
-import { findNameMistake } from '../../security/typing-mistakes.ts'
+import { listConfiguredUsers } from '../../inspection/access.ts'
+import { findNameMistake } from '../../inspection/typing-mistakes.ts'
 import { onCluster, useMay } from '../session/permissions.ts'
 
 const COLUMNS: readonly Column<UserDescription>[] = [

@@ -11,6 +11,8 @@ export interface Session {
   readonly admin: Admin
   /** Only describes the cluster. A broker answers in order, so on a shared connection that would wait behind a stuck request. */
   readonly probe: Client
+  /** Only describes the quorum. That request is stuck while there is no controller. */
+  readonly quorumProbe: Client
   readonly queries: QueryClient
   readonly isReadOnly: boolean
   /** Null without SASL. */
@@ -50,10 +52,18 @@ export function openSession(settings: Settings, sasl?: SaslOptions): Session {
     },
   })
   const user = sasl === undefined ? null : 'token' in sasl ? TOKEN_USER : sasl.username
-  return { client, admin: client.admin(), probe: open(), queries, isReadOnly: settings.isReadOnly, user }
+  return {
+    client,
+    admin: client.admin(),
+    probe: open(),
+    quorumProbe: open(),
+    queries,
+    isReadOnly: settings.isReadOnly,
+    user,
+  }
 }
 
-export async function closeSession({ client, probe, queries }: Session): Promise<void> {
+export async function closeSession({ client, probe, quorumProbe, queries }: Session): Promise<void> {
   queries.clear()
-  await Promise.all([client.close(), probe.close()])
+  await Promise.all([client.close(), probe.close(), quorumProbe.close()])
 }

@@ -1,7 +1,9 @@
 /** Keeps an action from meeting something other than what its dialog showed. */
-import { useState } from 'react'
 import type { Admin, AdminOptions, TopicDescription } from '../../browser.ts'
-import { READ, useSession } from '../session/session.ts'
+import { describeEach } from '../session/describe-each.ts'
+import { READ } from '../session/session.ts'
+
+export type ShownTopic = Pick<TopicDescription, 'name' | 'topicId'>
 
 /** @param attempted - Such as `reset the offsets`. @param what - Such as `the group's offsets have changed`. */
 export function checkUnchanged(attempted: string, what: string, shown: unknown, current: unknown): void {
@@ -13,7 +15,7 @@ export function checkUnchanged(attempted: string, what: string, shown: unknown, 
 export async function checkSameTopic(
   admin: Admin,
   attempted: string,
-  { name, topicId }: Pick<TopicDescription, 'name' | 'topicId'>,
+  { name, topicId }: ShownTopic,
   options: AdminOptions,
 ): Promise<TopicDescription> {
   const current = (await admin.describeTopics([name], options))[0]!
@@ -21,14 +23,17 @@ export async function checkSameTopic(
   return current
 }
 
-/** For a form that acts on offsets. Returns a check that their topic is the one that had this name when the form opened. */
-export function useTopicCheck(attempted: string, name: string): (options: AdminOptions) => Promise<unknown> {
-  const { admin } = useSession()
-  const [opening] = useState(() => Promise.allSettled([admin.describeTopics([name], READ)]))
-  return async (options) => {
-    const [shown] = await opening
-    if (shown.status === 'rejected')
-      throw new Error(`Cannot ${attempted}: its topic could not be read. Close this dialog, and try again`)
-    return checkSameTopic(admin, attempted, shown.value[0]!, options)
-  }
+/** Reads which topics have these names. Call it before reading the rows whose offsets a form will act on. */
+export async function readShownTopics(admin: Admin, names: readonly string[]): Promise<ShownTopic[]> {
+  const topics = await describeEach([...new Set(names)].sort(), (some) => admin.describeTopics(some, READ))
+  return topics.map(({ name, topicId }) => ({ name, topicId }))
+}
+
+export async function checkSameTopics(
+  admin: Admin,
+  attempted: string,
+  topics: readonly ShownTopic[],
+  options: AdminOptions,
+): Promise<void> {
+  await Promise.all(topics.map((topic) => checkSameTopic(admin, attempted, topic, options)))
 }

@@ -3,7 +3,7 @@
  *
  * Invariant: unless the operator requests it, no password is copied for a user to whom the target's settings grant rights or a login.
  */
-import { listConfiguredUsers } from '../../inspection/configured-users.ts'
+import { listConfiguredUsers } from '../../client/admin/configured-users.ts'
 import { pushAll } from '../../base/arrays.ts'
 import { groupBy } from '../../base/group-by.ts'
 import type { AdminOptions } from '../../client/admin/admin-types.ts'

@@ -1,11 +1,12 @@
 /** Random ACL changes against a plain list, across controller failures and snapshots (X11). */
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { expect, it } from 'vitest'
 import { uuidToText } from '../../../src/bytes/uuid.ts'
 import { EMPTY_IMAGE } from '../../../src/metadata/cluster-image.ts'
 import { ImageBuilder } from '../../../src/metadata/image-builder.ts'
 import { Operation } from '../../../src/security/acl.ts'
-import { aclOperations, hostSpellings } from '../../../src/security/permissions.ts'
+import { hostSpellings } from '../../../src/base/host-spellings.ts'
+import { aclOperations } from '../../../src/security/permissions.ts'
 import { acl, createTopics, errorsOf, EVERY_ACL, startSecured } from './support.ts'
 
 const TOPICS = ['a', 'ab', 'abc', 'b']

@@ -1,5 +1,5 @@
 /** The record encoding of a backup. */
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { expect, it } from 'vitest'
 import { decodeRecords, encodeRecords, MalformedRecords } from '../../../src/transfer/backup/record-codec.ts'
 import { seedFromEnv } from '../../support/seed.ts'

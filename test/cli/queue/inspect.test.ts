@@ -377,11 +377,11 @@ it('pages through the dead letters of several partitions from the newest, past t
   )
 })
 
-it("shows the lower of a job's own delivery limit and the queue's", async () => {
+it("shows a job's own delivery limit, also above the queue's", async () => {
   await using jobs = broker.client.jobs('limited', { partitions: 1, deliveryLimit: 5 })
   for (const deliveryLimit of [2, 9]) await jobs.add(1, { deliveryLimit })
   expect(await json('queue job limited limited:0:0')).toMatchObject({ deliveryLimit: 2 })
-  expect(await json('queue job limited limited:0:1')).toMatchObject({ deliveryLimit: 5 })
+  expect(await json('queue job limited limited:0:1')).toMatchObject({ deliveryLimit: 9 })
 })
 
 it('shows a named job whose record is deleted, without a warning', async () => {

@@ -108,7 +108,7 @@ it('explains wrong arguments', async () => {
   await broker.client.admin().alterGroupOffsets('readers', [{ topic, partition: 0, offset: 0 }])
   expect((await millrace('queue delete readers')).err).toContain('it is a classic group')
   expect((await millrace('queue configure jobs')).err).toContain('no setting was given')
-  expect((await millrace('queue configure jobs --delivery-limit 11')).err).toContain(
+  expect((await millrace('queue configure jobs --delivery-limit 101')).err).toContain(
     'share.delivery.count.limit',
   )
   expect((await millrace('queue seek jobs')).err).toContain('exactly one target')

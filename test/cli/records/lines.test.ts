@@ -1,5 +1,5 @@
 /** Lines are bytes: whatever the chunks, what was between line feeds comes out. */
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { describe, expect, it } from 'vitest'
 import { findBytes, LINE_BYTES_MAX, LineSplitter } from '../../../cli/records/lines.ts'
 

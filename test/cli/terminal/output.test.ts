@@ -1,6 +1,6 @@
 /** The same rows as a table, as plain lines and as JSON; numbers for people and for machines. */
 import { Writable } from 'node:stream'
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { describe, expect, it } from 'vitest'
 import { counted, humanBytes, humanDuration, isoTime } from '../../../cli/terminal/format.ts'
 import { humanCount } from '../../../src/base/human-count.ts'

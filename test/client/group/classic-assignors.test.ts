@@ -1,5 +1,5 @@
 /** The classic protocol's assignors and the bytes that its members exchange. */
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { expect, it } from 'vitest'
 import {
   readClassicAssignment,

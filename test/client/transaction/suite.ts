@@ -4,7 +4,7 @@ import { afterEach, beforeEach, describe, expect, it } from 'vitest'
 import { text, TransactionError } from '../../../src/index.ts'
 
 /** Markers reach the partitions after the commit is acknowledged. */
-const eventually = (read) => expect.poll(read, { timeout: 30_000, interval: 10 })
+const eventually = (read) => expect.poll(() => read(), { timeout: 30_000, interval: 10 })
 
 export function transactionSuite(createClient) {
   describe.each(['auto', 1])('transaction protocol %s', (transactionProtocol) => {

@@ -28,7 +28,7 @@ interface MillraceSide extends Side {
   readonly open: (settings?: JobsSettings) => Jobs
 }
 
-export const eventually = <T>(read: () => T) => expect.poll(read, { timeout: 60_000, interval: 20 })
+export const eventually = <T>(read: () => T) => expect.poll(() => read(), { timeout: 60_000, interval: 20 })
 
 export function closing<T extends { close(): unknown }>(part: T): T {
   onTestFinished(async () => void (await part.close()))

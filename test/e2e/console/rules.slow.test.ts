@@ -244,14 +244,32 @@ skipUnless(program)("the console's rules", () => {
     await refuses(trim, 'Trim', 'deleted and created again')
 
     const brief = client.jobs('brief', { partitions: 1 })
-    await brief.add('old')
-    await go(page, 'queues/brief')
-    const cancel = await openAction(page, 'Cancel job brief:0:0')
-    await admin.deleteGroups(['brief'])
-    await admin.deleteTopics(['brief'])
-    await admin.createQueue('brief', { partitions: 1 })
-    await client.producer().send({ topic: 'brief', value: 'new' })
-    await refuses(cancel, 'Cancel the job', 'deleted and created again')
+    const refill = async () => {
+      await brief.destroy()
+      await admin.createQueue('brief', { partitions: 1 })
+      await client.producer().send({ topic: 'brief', value: 'bad' })
+      const worker = client.queue({ group: 'brief', topics: ['brief'] })
+      void worker.run(() => Promise.reject(new RejectError('bad')), { onError: () => undefined })
+      await until('there is a dead letter', async () => (await admin.listDeadLetters('brief')).length === 1)
+      await worker.close()
+      await client.producer().send({ topic: 'brief', value: 'job' })
+    }
+    for (const [action, button] of [
+      ['Cancel job brief:0:1', 'Cancel the job'],
+      ['Cancel all', 'Cancel the jobs'],
+      ['Discard dead letters', 'Discard'],
+      ['Redrive dead letters', 'Redrive'],
+    ]) {
+      await go(page, 'queues')
+      await refill()
+      await go(page, 'queues/brief')
+      await page.getByRole('button', { name: 'Cancel job brief:0:1' }).waitFor()
+      const dialog = await openAction(page, action)
+      if (action === 'Cancel all') await dialog.getByLabel('to confirm').fill('brief')
+      await eventually(() => dialog.getByRole('button', { name: button, exact: true }).isEnabled()).toBe(true)
+      await refill()
+      await refuses(dialog, button, 'deleted and created again')
+    }
     const limit = await openAction(page, 'Rate limit')
     await admin.configureQueue('brief', { rateLimit: 5 })
     await refuses(limit, 'Save the limit', 'it has changed')
@@ -305,6 +323,13 @@ skipUnless(program)("the console's rules", () => {
     await eventually(() => admin.describeQuotas()).toMatchObject([
       { producerByteRate: 2e6, consumerByteRate: 3e6 },
     ])
+    await page.reload()
+    const stale = await openAction(page, 'Edit the quota of user reader')
+    await admin.alterQuotas({ user: 'reader' }, { producerByteRate: 4e6 })
+    await stale.getByLabel('Produced bytes').fill('5000000')
+    await stale.getByRole('button', { name: 'Save' }).click()
+    await stale.getByText('it has changed meanwhile').waitFor()
+    await stale.getByRole('button', { name: 'Cancel' }).click()
     await admin.alterQuotas({ user: 'gone' }, { producerByteRate: 1e6, controllerMutationRate: 5 })
     await submit(await openAction(page, 'Delete the quota of user gone'), 'Delete')
     await eventually(() => admin.describeQuotas({ user: 'gone' })).toEqual([])

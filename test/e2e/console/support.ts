@@ -56,7 +56,7 @@ export function useBrowser() {
   }
 }
 
-export const eventually = (read) => expect.poll(read, { timeout: PATIENCE_MS })
+export const eventually = (read) => expect.poll(() => read(), { timeout: PATIENCE_MS })
 
 export const go = (page, path) => page.goto(new URL(`#/${path}`, page.url()).href)
 

@@ -1,5 +1,5 @@
 /** Who waits for memory, and who is given up (docs/development/faults.md X1). On real sockets: node-network.test.ts. */
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { expect, test } from 'vitest'
 import { PATIENCE_MS, UnfinishedMessages } from '../../../src/env/node/unfinished-messages.ts'
 

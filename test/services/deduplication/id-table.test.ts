@@ -1,4 +1,4 @@
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { expect, it, onTestFinished, vi } from 'vitest'
 import { Fingerprints } from '../../../src/services/deduplication/fingerprints.ts'
 import { IdTable, sizeOfId } from '../../../src/services/deduplication/id-table.ts'

@@ -1,4 +1,4 @@
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { expect, it } from 'vitest'
 import { hashOfKey, KeyIndex } from '../../../src/services/gateway/key-index.ts'
 import { ChunkCache } from '../../../src/services/gateway/chunk-cache.ts'

@@ -1,5 +1,5 @@
 /** Committed offsets of a shard: what is kept, told, refused, and forgotten (docs/development/faults.md G4, G7, CG-9). */
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { describe, expect, test } from 'vitest'
 import { ZERO_UUID } from '../../../../src/bytes/uuid.ts'
 import {

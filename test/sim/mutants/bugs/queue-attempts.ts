@@ -21,8 +21,8 @@ export const QUEUE_ATTEMPT_BUGS: readonly PlantedBug[] = [
   {
     id: 'received-locks-taken-back',
     file: 'src/client/queue/lease-table.ts',
-    find: 'this.doubts.list(key, this.#partitions.get(key)?.values() ?? [])',
-    replace: 'this.doubts.list(key, [])',
+    find: 'this.unknown.list(key, this.#partitions.get(key)?.values() ?? [])',
+    replace: 'this.unknown.list(key, [])',
     what: 'a worker omits running jobs from its list, so they are delivered again',
     breaks: ['Q17'],
     scenarios: [],

@@ -9,8 +9,8 @@ export const QUEUE_WORKER_BUGS: readonly PlantedBug[] = [
   {
     id: 'aborted-handler-frees-key',
     file: 'src/client/queue/handler-pool.ts',
-    find: 'this.settings.limitsKeys !== true',
-    replace: 'true',
+    find: 'this.settings.limitsKeys === true',
+    replace: 'false',
     what: 'a timeout or a stop frees the key of a handler that still runs',
     breaks: ['Q7'],
     scenarios: [],

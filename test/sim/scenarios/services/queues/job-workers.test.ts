@@ -73,7 +73,7 @@ describe("a job's own attempts", () => {
     [{ deliveryLimit: 3, retryBackoffMs: 200 }, [200, 400]],
     [{ deliveryLimit: 1 }, []],
     [{ deliveryLimit: 2 }, [500]],
-    [{ deliveryLimit: 99, retryBackoffMs: 0 }, [0, 0, 0]],
+    [{ deliveryLimit: 99, retryBackoffMs: 0 }, Array(98).fill(0)],
     [{ retryBackoffMs: 300, retryBackoffMaxMs: 700 }, [300, 600, 700]],
     [{ retryBackoffMaxMs: 100 }, [100, 100, 100]],
     [{ retryBackoffMs: 1000 }, [1000, 1500, 1500]],

@@ -1,7 +1,7 @@
 /** The super users and the logins in a broker's settings, which the list of stored credentials lacks. Needs ALTER on the cluster. */
-import type { AdminOptions } from '../client.ts'
-import { Admin } from '../client/admin/admin.ts'
-import { brokerError } from '../client/client-error.ts'
+import type { AdminOptions } from './admin-types.ts'
+import { Admin } from './admin.ts'
+import { brokerError } from '../client-error.ts'
 
 export async function listConfiguredUsers(
   admin: Admin,

@@ -1,5 +1,5 @@
 import { expect, it } from 'vitest'
-import { findAclMistake } from '../../src/security/typing-mistakes.ts'
+import { findAclMistake } from '../../src/inspection/typing-mistakes.ts'
 
 const ACL = { principal: 'User:reader', resourceName: 'pay', patternType: 'LITERAL', host: '*' }
 
@@ -12,6 +12,7 @@ it.each([
     'reader',
     'User:',
     'User:read*',
+    'User:alice,bob',
     'User:x\u200b',
   ].map((principal) => ({ principal })),
   ...[
@@ -26,7 +27,7 @@ it.each([
     'FE80::1',
   ].map((host) => ({ host })),
   ...['pay*', '*-prod', '@keys/ k', 'pay ', '\tpay'].map((resourceName) => ({ resourceName })),
-  { resourceName: 'a,b', resourceType: 'TOPIC' },
+  ...['a,b', 'a b', 'pay.*.eu'].map((resourceName) => ({ resourceName, resourceType: 'TOPIC' })),
   { resourceName: '*', patternType: 'PREFIXED' },
 ])('refuses an ACL that would match nothing: %j', (change) => {
   expect(findAclMistake({ ...ACL, ...change })).toBeTypeOf('string')
@@ -36,6 +37,7 @@ it.each([
   ...['User:*', 'User:CN=Jane Doe,O=Shop', 'User:username'].map((principal) => ({ principal })),
   ...['10.0.0.1', '::1', '0:0:0:0:0:0:0:1', '2001:db8::8a2e:370:7334'].map((host) => ({ host })),
   ...['*', 'my group', '@keys/shop/'].map((resourceName) => ({ resourceName })),
+  ...['*', 'pay.eu_1-a', '@keys/a b'].map((resourceName) => ({ resourceName, resourceType: 'TOPIC' })),
 ])('accepts %j', (change) => {
   expect(findAclMistake({ ...ACL, ...change })).toBeNull()
 })

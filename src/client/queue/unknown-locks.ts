@@ -15,15 +15,15 @@ const LOST_MAX = 10_000
 
 type Partitions = ReadonlyMap<string, SharePartition>
 
-export class LockDoubts {
-  /** By partition key. Each doubt is a new object, so that the response to an earlier list does not end it. */
-  readonly #doubts = new Map<string, SharePartition>()
+export class UnknownLocks {
+  /** By partition key. Each entry is a new object, so that the response to an earlier list does not end it. */
+  readonly #partitions = new Map<string, SharePartition>()
   readonly #lost = new Deque<Delivery & { readonly key: string }>()
   /** The partitions of each fetch in flight that may acquire records. */
   readonly fetching = new Set<Partitions>()
 
   add(partitions: Iterable<SharePartition>): void {
-    for (const partition of partitions) this.#doubts.set(partitionKey(partition), { ...partition })
+    for (const partition of partitions) this.#partitions.set(partitionKey(partition), { ...partition })
   }
 
   noteLost(lease: RecordLease): void {
@@ -32,11 +32,11 @@ export class LockDoubts {
     if (this.#lost.count > LOST_MAX) this.#lost.shift()
   }
 
-  /** The doubts that a list can end now, among the partitions with these keys. */
-  due(keys: ReadonlySet<string>): [key: string, doubt: SharePartition][] {
-    if (this.#doubts.size === 0) return []
+  /** The partitions with these keys for which a list can be made now. */
+  due(keys: ReadonlySet<string>): [key: string, partition: SharePartition][] {
+    if (this.#partitions.size === 0) return []
     const fetching = [...this.fetching]
-    return [...this.#doubts].filter(([key]) => keys.has(key) && !fetching.some((some) => some.has(key)))
+    return [...this.#partitions].filter(([key]) => keys.has(key) && !fetching.some((some) => some.has(key)))
   }
 
   /** @param leases - The partition's unsettled leases. */
@@ -44,14 +44,14 @@ export class LockDoubts {
     return [...leases, ...[...this.#lost].filter((lost) => lost.key === key)].map(deliveryOf)
   }
 
-  /** @param doubt - As `due` has returned it. */
-  end(doubt: SharePartition): void {
-    const key = partitionKey(doubt)
-    if (this.#doubts.get(key) === doubt) this.#doubts.delete(key)
+  /** @param partition - As `due` has returned it. */
+  end(partition: SharePartition): void {
+    const key = partitionKey(partition)
+    if (this.#partitions.get(key) === partition) this.#partitions.delete(key)
   }
 
   clear(keys?: ReadonlySet<string>): void {
-    for (const key of this.#doubts.keys()) if (keys?.has(key) !== false) this.#doubts.delete(key)
+    for (const key of this.#partitions.keys()) if (keys?.has(key) !== false) this.#partitions.delete(key)
   }
 }
 
