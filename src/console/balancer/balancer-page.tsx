@@ -29,11 +29,14 @@ const PLAN_POLL_MS = 30_000
 const TYPING_PAUSE_MS = 400
 
 export function BalancerPage(): ReactNode {
-  const { admin } = useSession()
+  const { admin, controllerProbe } = useSession()
   const [exclude, setExclude] = useParameter('exclude')
   const [racks, setRacks] = useParameter('racks')
   const [excluded] = useDebouncedValue(exclude, TYPING_PAUSE_MS)
-  const status = useQuery({ queryKey: ['balance'], queryFn: () => admin.describeBalance(READ) })
+  const status = useQuery({
+    queryKey: ['balance'],
+    queryFn: () => controllerProbe.admin().describeBalance(READ),
+  })
   const state = status.data?.state
   const isRunning = state === 'running'
   const plan = useQuery({

@@ -19,10 +19,10 @@ const COLUMNS: readonly Column<Reassignment>[] = [
 
 /** Renders nothing while no partition moves. The user must be allowed to describe the cluster. */
 export function ReassignmentsPanel({ topic }: { readonly topic?: string }): ReactNode {
-  const { admin } = useSession()
+  const { controllerProbe } = useSession()
   const { data = [] } = useQuery({
     queryKey: ['reassignments'],
-    queryFn: () => admin.listPartitionReassignments(null, READ),
+    queryFn: () => controllerProbe.admin().listPartitionReassignments(null, READ),
   })
   const rows = data.filter((move) => topic === undefined || move.topic === topic)
   if (rows.length === 0) return null

@@ -8,7 +8,7 @@ import { Stat } from '../ui/text.tsx'
 import { TimeChart } from '../ui/time-chart.tsx'
 import { BrokersPanel } from './brokers-panel.tsx'
 import { hasProblem, partitionRows } from './partitions.ts'
-import { useController, useDisks, useLogDirs, useTopics, useUsage } from './queries.ts'
+import { useController, useDisks, useIsClusterHidden, useLogDirs, useTopics, useUsage } from './queries.ts'
 import { useCluster } from '../session/use-cluster.ts'
 import { QuorumPanel } from './quorum-panel.tsx'
 import { ReplicaMap } from './replica-map.tsx'
@@ -63,7 +63,9 @@ function Overview({ cluster, topics }: Props): ReactNode {
   const isCurrent = isConnected && controller !== 'lost'
   const disks = [...(useDisks()?.values() ?? [])]
   // Without word from the controller, a cluster that has lost its quorum has no findings either.
-  const quietStatus = isLoading ? 'Checking' : controller === 'active' ? 'Healthy' : 'Unknown'
+  // A user who may not see the quorum learns of a lost controller from the cluster's description.
+  const isKnown = useIsClusterHidden() ? controller !== 'lost' : controller === 'active'
+  const quietStatus = isLoading ? 'Checking' : isKnown ? 'Healthy' : 'Unknown'
   const status = !isConnected
     ? 'Unknown'
     : findings.length === 0

@@ -25,10 +25,10 @@ export function useTopics(): UseQueryResult<TopicDescription[]> {
 }
 
 export function useQuorum(): UseQueryResult<QuorumDescription> {
-  const { quorumProbe } = useSession()
+  const { controllerProbe } = useSession()
   return useQuery({
     queryKey: ['quorum'],
-    queryFn: () => quorumProbe.admin().describeQuorum(READ),
+    queryFn: () => controllerProbe.admin().describeQuorum(READ),
     staleTime: 1000,
     retryOnMount: false,
   })
@@ -102,16 +102,16 @@ export function useUsage(
  * Whether the user lacks DESCRIBE on the cluster, which reading log sizes and replica lags requires. It is checked separately,
  * because those reads report a denial only as unknown values.
  */
-function useIsClusterHidden(): boolean {
+export function useIsClusterHidden(): boolean {
   return useIsClusterHiddenQuery().data === true
 }
 
 function useIsClusterHiddenQuery(): UseQueryResult<boolean> {
-  const { quorumProbe } = useSession()
+  const { controllerProbe } = useSession()
   return useQuery({
     queryKey: ['is-cluster-hidden'],
     queryFn: () =>
-      quorumProbe
+      controllerProbe
         .admin()
         .describeQuorum(READ)
         .then(() => false, isDenied),

@@ -33,7 +33,7 @@ interface Findings extends Pick<Health, 'findings' | 'notes'> {
 }
 
 export function useFindings(cluster: ClusterDescription, topics: readonly TopicDescription[]): Findings {
-  const { admin, client } = useSession()
+  const { admin, client, controllerProbe } = useSession()
   const quorum = useQuorum()
   const names = topics.filter(({ partitions }) => partitions.some(isUnderReplicated)).map(({ name }) => name)
   // Query the minimum ISR sizes, reassignments and balancer moves, which distinguish a missing replica from one that is being
@@ -46,8 +46,14 @@ export function useFindings(cluster: ClusterDescription, topics: readonly TopicD
       // Ignore failures, so that out-of-sync replicas are still reported without a controller or without permission to see reassignments.
       const [minimums, reassignments, balance] = await Promise.all([
         readMinimums(admin, names).catch(() => []),
-        admin.listPartitionReassignments(null, READ).catch(() => []),
-        admin.describeBalance(READ).catch(() => null),
+        controllerProbe
+          .admin()
+          .listPartitionReassignments(null, READ)
+          .catch(() => []),
+        controllerProbe
+          .admin()
+          .describeBalance(READ)
+          .catch(() => null),
       ])
       return { minimums, reassignments, balancerMoves: balance?.moves }
     },

@@ -11,8 +11,8 @@ export interface Session {
   readonly admin: Admin
   /** Only describes the cluster. A broker answers in order, so on a shared connection that would wait behind a stuck request. */
   readonly probe: Client
-  /** Only describes the quorum. That request is stuck while there is no controller. */
-  readonly quorumProbe: Client
+  /** For the polls that go to the controller. They are stuck while there is none. */
+  readonly controllerProbe: Client
   readonly queries: QueryClient
   readonly isReadOnly: boolean
   /** Null without SASL. */
@@ -56,14 +56,14 @@ export function openSession(settings: Settings, sasl?: SaslOptions): Session {
     client,
     admin: client.admin(),
     probe: open(),
-    quorumProbe: open(),
+    controllerProbe: open(),
     queries,
     isReadOnly: settings.isReadOnly,
     user,
   }
 }
 
-export async function closeSession({ client, probe, quorumProbe, queries }: Session): Promise<void> {
+export async function closeSession({ client, probe, controllerProbe, queries }: Session): Promise<void> {
   queries.clear()
-  await Promise.all([client.close(), probe.close(), quorumProbe.close()])
+  await Promise.all([client.close(), probe.close(), controllerProbe.close()])
 }
