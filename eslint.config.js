@@ -47,6 +47,7 @@ export default tseslint.config(
       ],
       '@typescript-eslint/no-confusing-void-expression': ['error', { ignoreArrowShorthand: true }],
       '@typescript-eslint/no-non-null-assertion': 'off', // the byte code indexes arrays whose bounds it has checked
+      '@typescript-eslint/no-unnecessary-type-annotations': 'off', // the source states its types
       '@typescript-eslint/require-await': 'off', // ports are asynchronous; an adapter need not be
       'no-restricted-syntax': ['error', DEFAULT_EXPORT],
       eqeqeq: 'error',

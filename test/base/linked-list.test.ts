@@ -3,9 +3,9 @@ import { expect, test } from 'vitest'
 import { LinkedList, type ListNode } from '../../src/base/linked-list.ts'
 import { seedFromEnv } from '../support/seed.ts'
 
-test('LinkedList keeps its order through pushes, removals and moves', () => {
+test('LinkedList keeps its order through pushes, removals and moves', async () => {
   const step = fc.tuple(fc.constantFrom('push', 'remove', 'moveToEnd'), fc.nat())
-  fc.assert(
+  await fc.assert(
     fc.property(fc.array(step, { maxLength: 40, size: 'max' }), (steps) => {
       const list = new LinkedList<number>()
       const model: ListNode<number>[] = []

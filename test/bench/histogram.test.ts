@@ -20,7 +20,7 @@ const histogramOf = (values: readonly number[]): Histogram => {
 }
 
 describe('Histogram', () => {
-  it(`percentile() is the true one or at most 1/256 above it (seed ${SEED})`, () => {
+  it(`percentile() is the true one or at most 1/256 above it (seed ${SEED})`, async () => {
     const check = fc.property(durations, fc.integer({ min: 1, max: 1000 }), (values, thousandth) => {
       const percent = thousandth / 10
       const sorted = values.toSorted((a, b) => a - b)
@@ -31,7 +31,7 @@ describe('Histogram', () => {
       expect(found).toBeGreaterThanOrEqual(exact)
       expect(found).toBeLessThanOrEqual(Math.ceil(exact * (1 + 1 / 256)))
     })
-    fc.assert(check, { seed: SEED, numRuns: 500 })
+    await fc.assert(check, { seed: SEED, numRuns: 500 })
   })
 
   it('keeps least, greatest, sum and count exact', () => {
@@ -42,14 +42,14 @@ describe('Histogram', () => {
     expect(histogram.percentile(100)).toBe(2 ** 40 + 1)
   })
 
-  it(`merge() and the way through data equal recording into one (seed ${SEED})`, () => {
+  it(`merge() and the way through data equal recording into one (seed ${SEED})`, async () => {
     const check = fc.property(durations, durations, (a, b) => {
       const merged = Histogram.fromData(structuredClone(histogramOf(a).toData()))
       merged.merge(histogramOf(b))
 
       expect(merged.toData()).toEqual(histogramOf([...a, ...b]).toData())
     })
-    fc.assert(check, { seed: SEED, numRuns: 100 })
+    await fc.assert(check, { seed: SEED, numRuns: 100 })
   })
 
   it('is empty without complaint', () => {

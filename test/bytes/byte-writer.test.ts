@@ -28,7 +28,7 @@ describe('ByteWriter', () => {
     expect(Buffer.concat(sized.finish()).subarray(3).equals(Buffer.concat(chunks))).toBe(true)
   })
 
-  test('any sequence of values reads back as it was written', () => {
+  test('any sequence of values reads back as it was written', async () => {
     const step = fc.oneof(
       fc.tuple(fc.constant('int8' as const), fc.integer({ min: -128, max: 127 })),
       fc.tuple(fc.constant('int16' as const), fc.integer({ min: -32768, max: 32767 })),
@@ -41,7 +41,7 @@ describe('ByteWriter', () => {
       fc.tuple(fc.constant('varlong' as const), fc.maxSafeInteger()),
       fc.tuple(fc.constant('float64' as const), fc.double()),
     )
-    fc.assert(
+    await fc.assert(
       fc.property(fc.array(step, { maxLength: 3000, size: 'max' }), (steps) => {
         const writer = new ByteWriter()
         for (const [kind, value] of steps) writer[kind](value)

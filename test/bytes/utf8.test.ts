@@ -16,13 +16,13 @@ function encode(text: string): Uint8Array {
 }
 
 describe('utf8', () => {
-  test('any text, lone surrogates included, takes the bytes that TextEncoder gives it', () => {
+  test('any text, lone surrogates included, takes the bytes that TextEncoder gives it', async () => {
     const texts = fc.oneof(
       fc.string({ maxLength: 90 }),
       fc.string({ unit: 'binary', maxLength: 90 }),
       surrogates,
     )
-    fc.assert(
+    await fc.assert(
       fc.property(texts, (text) => {
         expect(encode(text)).toEqual(new TextEncoder().encode(text))
       }),
@@ -30,9 +30,9 @@ describe('utf8', () => {
     )
   })
 
-  test('any bytes decode as TextDecoder decodes them, also when they come again', () => {
+  test('any bytes decode as TextDecoder decodes them, also when they come again', async () => {
     const decoder = new TextDecoder('utf-8', { ignoreBOM: true })
-    fc.assert(
+    await fc.assert(
       fc.property(fc.uint8Array({ maxLength: 80 }), (bytes) => {
         const expected = decoder.decode(bytes)
         expect(decodeUtf8(bytes, 0, bytes.length)).toBe(expected)
@@ -43,9 +43,9 @@ describe('utf8', () => {
     )
   })
 
-  test('any ASCII decodes to itself, whatever its length', () => {
+  test('any ASCII decodes to itself, whatever its length', async () => {
     const ascii = fc.array(fc.integer({ min: 0, max: 0x7f }), { maxLength: 120 })
-    fc.assert(
+    await fc.assert(
       fc.property(ascii, (codes) => {
         const text = String.fromCharCode(...codes)
         expect(utf8Size(text)).toBe(text.length)

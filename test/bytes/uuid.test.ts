@@ -14,8 +14,8 @@ function uuidFromText(text) {
 const seed = seedFromEnv('uuid')
 
 describe('UUID text', () => {
-  test('is base64 for URLs without padding, and comes back to the same bytes', () => {
-    fc.assert(
+  test('is base64 for URLs without padding, and comes back to the same bytes', async () => {
+    await fc.assert(
       fc.property(fc.uint8Array({ minLength: 16, maxLength: 16 }), (bytes) => {
         const text = uuidToText(bytes)
         expect(text).toBe(Buffer.from(bytes).toString('base64url'))

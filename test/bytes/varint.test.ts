@@ -60,8 +60,8 @@ describe.each(FORMS)('$name', ({ size, write, read, values, edges }) => {
     check(value)
   })
 
-  test('any value comes back from as many bytes as its size says', () => {
-    fc.assert(fc.property(values, check), { seed, numRuns: 2000 })
+  test('any value comes back from as many bytes as its size says', async () => {
+    await fc.assert(fc.property(values, check), { seed, numRuns: 2000 })
   })
 })
 

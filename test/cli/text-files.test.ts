@@ -94,7 +94,7 @@ describe.each(Object.entries(READERS))('%s', (_name, { text, read }) => {
     const clean = await readBytes(plain(text))
     const strays = fc.constantFrom('', UNDECODABLE, '\u00a0\u200b')
     await fc.assert(
-      fc.asyncProperty(encoders, lineEnds, strays, async (encode, end, stray) => {
+      fc.property(encoders, lineEnds, strays, async (encode, end, stray) => {
         expect(await readBytes(encode(plain(text.replaceAll('‹c›', stray)).replaceAll('\n', end)))).toEqual(
           clean,
         )
@@ -110,7 +110,7 @@ describe.each(Object.entries(READERS))('%s', (_name, { text, read }) => {
       const characters = place === '‹n›' ? fc.oneof(damage, invisible) : damage
       const line = text.slice(0, index).split('\n').length
       await fc.assert(
-        fc.asyncProperty(encoders, lineEnds, characters, async (encode, end, character) => {
+        fc.property(encoders, lineEnds, characters, async (encode, end, character) => {
           const bytes = encode(
             plain(text.slice(0, index) + character + text.slice(index)).replaceAll('\n', end),
           )

@@ -9,9 +9,9 @@ function framed(messages: readonly Uint8Array[]): Uint8Array {
 }
 
 describe('LengthPrefixDecoder', () => {
-  test('NW-4: gives the same messages however the stream is cut', () => {
+  test('NW-4: gives the same messages however the stream is cut', async () => {
     const message = fc.uint8Array({ minLength: 1, maxLength: 300 })
-    fc.assert(
+    await fc.assert(
       fc.property(
         fc.array(message, { maxLength: 20 }),
         fc.array(fc.integer({ min: 1, max: 200 })),
@@ -33,8 +33,8 @@ describe('LengthPrefixDecoder', () => {
     )
   })
 
-  test('X1: any bytes either are framed or end the stream; memory stays within four times what came', () => {
-    fc.assert(
+  test('X1: any bytes either are framed or end the stream; memory stays within four times what came', async () => {
+    await fc.assert(
       fc.property(fc.array(fc.uint8Array({ minLength: 1, maxLength: 50 })), (chunks) => {
         const decoder = new LengthPrefixDecoder(2 ** 30 - 1, () => undefined)
         let receivedBytes = 0

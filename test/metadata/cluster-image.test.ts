@@ -164,14 +164,14 @@ describe('replay', () => {
 })
 
 describe('decodeMetadataRecord()', () => {
-  it('fuzz: throws its own error or gives a record, for any bytes', () => {
+  it('fuzz: throws its own error or gives a record, for any bytes', async () => {
     const good = encodeMetadataRecord(partition(id('t'), 0))
     const mutated = fc.tuple(fc.nat(good.length - 1), fc.nat(255)).map(([position, value]) => {
       const bytes = good.slice()
       bytes[position] = value
       return bytes
     })
-    fc.assert(
+    await fc.assert(
       fc.property(fc.oneof(fc.uint8Array({ maxLength: 80 }), mutated), (bytes) => {
         try {
           decodeMetadataRecord(bytes)
@@ -251,8 +251,8 @@ describe('M6', () => {
       : []
   }
 
-  it(`an image from a snapshot and the rest equals the one from replay, at any offset (seed ${seed})`, () => {
-    fc.assert(
+  it(`an image from a snapshot and the rest equals the one from replay, at any offset (seed ${seed})`, async () => {
+    await fc.assert(
       fc.property(fc.array(step, { maxLength: 60 }), fc.nat(100), (steps, cut) => {
         let replayed: ClusterImage = EMPTY_IMAGE
         let restored: ClusterImage | null = null

@@ -5,10 +5,10 @@ import { ShardedMap } from '../../src/metadata/sharded-map.ts'
 
 const seed = Number(process.env['SEED'] ?? 1)
 
-it(`behaves as a Map, and leaves the map it came from as it was (seed ${seed})`, () => {
+it(`behaves as a Map, and leaves the map it came from as it was (seed ${seed})`, async () => {
   const key = fc.oneof(fc.string({ maxLength: 3 }), fc.constantFrom('__proto__', 'constructor', 'toString'))
   const step = fc.record({ key, value: fc.option(fc.integer(), { nil: undefined }) })
-  fc.assert(
+  await fc.assert(
     fc.property(fc.array(fc.array(step)), (batches) => {
       let map = ShardedMap.empty<number>()
       const model = new Map<string, number>()

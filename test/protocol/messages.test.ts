@@ -29,8 +29,8 @@ describe.each(messageVersions)('$title', ({ message, version }) => {
     expectSame(readWhole(interpreted, bytes), value)
   })
 
-  test('comes back as it was sent, written and read by either form alike: random values', () => {
-    fc.assert(
+  test('comes back as it was sent, written and read by either form alike: random values', async () => {
+    await fc.assert(
       fc.property(arbitraryValue(message, version), (value) => {
         const bytes = write(compiled, value)
         if (Buffer.compare(write(interpreted, value), bytes) !== 0)

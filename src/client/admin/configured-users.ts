@@ -5,8 +5,8 @@ import { brokerError } from '../client-error.ts'
 
 export async function listConfiguredUsers(
   admin: Admin,
+  attempted: string,
   options: AdminOptions,
-  attempted = 'Cannot list the super users',
 ): Promise<string[]> {
   const { errorCode, errorMessage, configuredUsers } = await Admin.requestsOf(admin).ask(
     'ExportCredentials',

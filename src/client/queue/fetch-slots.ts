@@ -286,9 +286,10 @@ export class FetchSlots {
     )
     if (others.length === 0) return false
     this.#yieldUntilMs ??= nowMs + YIELD_MS
-    if (nowMs < this.#yieldUntilMs) this.#alarm.set(this.#yieldUntilMs)
+    const waits = nowMs < this.#yieldUntilMs
+    if (waits) this.#alarm.set(this.#yieldUntilMs)
     else for (const [other] of others) this.noteSides(other)
-    return this.#yieldUntilMs !== null
+    return waits
   }
 
   #endTurn(): void {

@@ -8,7 +8,7 @@ import type { KeyEntry } from '../../browser.ts'
 import { encodePayload, ENCODINGS, toEditable, type Encoding } from '../records/payload.ts'
 import { Preview } from '../records/record-details.tsx'
 import { useParameter } from '../route.ts'
-import { KEY_RESOURCE_PREFIX } from '../../inspection/access.ts'
+import { resourceOfKey } from '../../inspection/access.ts'
 import { onTopic, type Need } from '../session/permissions.ts'
 import { READ, useSession } from '../session/session.ts'
 import { Action, ActionForm, ConfirmForm, type Run } from '../ui/action.tsx'
@@ -22,7 +22,7 @@ type Entry = KeyEntry<Uint8Array>
 const REFRESH_MS = 10_000
 const TYPING_PAUSE_MS = 250
 
-const needsOf = (key: string): Need[] => [onTopic('WRITE', KEY_RESOURCE_PREFIX + key)]
+const needsOf = (key: string): Need[] => [onTopic('WRITE', resourceOfKey(key))]
 
 const COLUMNS: readonly Column<Entry>[] = [
   { ...nameColumn<Entry>('Key', ({ key }) => key), width: 'minmax(200px, 3fr)' },

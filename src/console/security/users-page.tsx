@@ -11,7 +11,7 @@ import { Action, ActionForm, ConfirmForm, type Run } from '../ui/action.tsx'
 import { DataTable, nameColumn, type Column } from '../ui/data-table.tsx'
 import { FilterInput, useFilter } from '../ui/filter-input.tsx'
 import { Empty, Loaded, Page } from '../ui/states.tsx'
-import { listConfiguredUsers } from '../../inspection/access.ts'
+import { listReservedUsers } from '../../inspection/access.ts'
 import { findNameMistake } from '../../inspection/typing-mistakes.ts'
 import { onCluster, useMay } from '../session/permissions.ts'
 
@@ -41,7 +41,7 @@ export function UsersPage(): ReactNode {
   // It is read once, because each request is audited.
   const { data: configured = [] } = useQuery({
     queryKey: ['configured-users'],
-    queryFn: () => listConfiguredUsers(admin, READ),
+    queryFn: () => listReservedUsers(admin, READ),
     enabled: useMay([onCluster('ALTER')]),
     staleTime: 'static',
     refetchInterval: false,
@@ -122,7 +122,7 @@ function PasswordForm({ existing }: { readonly existing?: string }): ReactNode {
     const mistake = isNew ? findNameMistake(name) : null
     if (mistake !== null) throw new Error(`Cannot create the user: ${mistake}`)
     const stored = (await admin.listUsers(options)).map((user) => user.name)
-    const exists = stored.includes(name) || (await listConfiguredUsers(admin, options)).includes(name)
+    const exists = stored.includes(name) || (await listReservedUsers(admin, options)).includes(name)
     if (isNew && exists) throw new Error(`Cannot create user ${name}: it already exists`)
     if (!isNew && !exists)
       throw new Error(`Cannot change the password of ${name}: the user was deleted meanwhile`)

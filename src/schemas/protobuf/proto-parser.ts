@@ -248,7 +248,7 @@ function toService({ name, methodsArray, parsedOptions }: Service): FileDescript
     output_type: one.responseType,
     ...(one.requestStream === true && { client_streaming: true }),
     ...(one.responseStream === true && { server_streaming: true }),
-    ...optionsOf(one.parsedOptions as ReflectionObject['parsedOptions']),
+    ...optionsOf(one.parsedOptions),
   }))
   return { name, method, ...optionsOf(parsedOptions) }
 }

@@ -8,7 +8,6 @@ import { pushAll } from '../../base/arrays.ts'
 import { groupBy } from '../../base/group-by.ts'
 import type { AdminOptions } from '../../client/admin/admin-types.ts'
 import { BackupClient, type StoredCredential } from '../../client/backup/backup-client.ts'
-import { brokerError } from '../../client/client-error.ts'
 import type { Client } from '../../client/client.ts'
 import { cryptographyOf } from '../../env/crypto.ts'
 import type { MirrorFinding } from '../../health/mirror-status.ts'
@@ -162,7 +161,7 @@ export async function readProtectedNames(
   attempted = "Cannot list the target's super users",
 ): Promise<Set<string>> {
   if (copySuperUsers === true) return new Set()
-  return new Set(await listConfiguredUsers(client.admin(), options, attempted))
+  return new Set(await listConfiguredUsers(client.admin(), attempted, options))
 }
 
 /** Whether a user's credentials accept this password with every mechanism. */

@@ -136,7 +136,7 @@ describe('readDelivery()', () => {
     for (const [message, parts] of wrong) expect(() => valuesOf(deliveryOf(parts))).toThrow(message)
   })
 
-  it('throws its own error, or gives no more than it got, whatever bytes are wrong', () => {
+  it('throws its own error, or gives no more than it got, whatever bytes are wrong', async () => {
     const whole = deliveryOf({ entries, records: 5 })
     const change = fc.record({ at: fc.nat(whole.length - 1), value: fc.nat(255) })
     const property = fc.property(fc.array(change, { minLength: 1, maxLength: 4 }), (changes) => {
@@ -148,7 +148,7 @@ describe('readDelivery()', () => {
         expect(String(error)).toContain('Cannot read a frame of RabbitMQ')
       }
     })
-    fc.assert(property, { seed: seedFromEnv('rabbitmq-frames'), numRuns: 2000 })
+    await fc.assert(property, { seed: seedFromEnv('rabbitmq-frames'), numRuns: 2000 })
   })
 
   it('refuses a format of chunks that it does not know', () => {

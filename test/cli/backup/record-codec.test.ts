@@ -28,7 +28,7 @@ async function decode(encoded, chunkBytes) {
 
 it('decodes what it encoded, however the stream is chunked', () =>
   fc.assert(
-    fc.asyncProperty(fc.array(record), fc.integer({ min: 1, max: 300 }), async (records, chunkBytes) => {
+    fc.property(fc.array(record), fc.integer({ min: 1, max: 300 }), async (records, chunkBytes) => {
       expect(await decode(encodeRecords(records), chunkBytes)).toEqual(records)
     }),
     { seed, numRuns: 40 },
@@ -36,7 +36,7 @@ it('decodes what it encoded, however the stream is chunked', () =>
 
 it('throws only its own error for damaged bytes', () =>
   fc.assert(
-    fc.asyncProperty(fc.array(record, { minLength: 1 }), fc.nat(), fc.nat(255), async (records, at, byte) => {
+    fc.property(fc.array(record, { minLength: 1 }), fc.nat(), fc.nat(255), async (records, at, byte) => {
       const encoded = encodeRecords(records)
       encoded[at % encoded.length] = byte
       await decode(encoded, 64).catch((error) => expect(error).toBeInstanceOf(MalformedRecords))

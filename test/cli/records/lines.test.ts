@@ -17,9 +17,9 @@ function split(chunks: readonly Uint8Array[]): number[][] {
 }
 
 describe('LineSplitter', () => {
-  it('gives the same lines however the bytes are cut into chunks', () => {
+  it('gives the same lines however the bytes are cut into chunks', async () => {
     const bytes = fc.array(fc.constantFrom(10, 13, 0, 255, 65), { maxLength: 40 })
-    fc.assert(
+    await fc.assert(
       fc.property(bytes, fc.array(fc.nat({ max: 40 }), { maxLength: 6 }), (content, cuts) => {
         const whole = Uint8Array.from(content)
         const places = [

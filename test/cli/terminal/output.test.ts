@@ -140,8 +140,8 @@ describe('numbers for people', () => {
     ['formatCount', page.formatCount, amountOf, 0, 0],
     ['formatDuration', page.formatDuration, amountOf, 0.34, 0],
     ['formatTime', page.formatTime, timeOf, 0, 86_400_000],
-  ])('read back as the value, within the rounding of %s', (name, format, parse, share, slack) => {
-    fc.assert(
+  ])('read back as the value, within the rounding of %s', async (name, format, parse, share, slack) => {
+    await fc.assert(
       fc.property(amounts, (value) => {
         expect(Math.abs(parse(format(value)) - value)).toBeLessThanOrEqual(value * share + slack)
       }),

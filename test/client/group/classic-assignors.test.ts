@@ -39,12 +39,12 @@ function expectComplete(members, counts, assigned) {
     expect(assigned.get(memberId).filter(({ topic }) => !topics.has(topic))).toEqual([])
 }
 
-it.each(offeredAssignors(null))('%s gives every partition to one subscriber', (name) => {
+it.each(offeredAssignors(null))('%s gives every partition to one subscriber', async (name) => {
   const property = fc.property(groups, ({ subscriptions, counts }) => {
     const members = subscriptions.map((topics, index) => member(`m${index}`, topics))
     expectComplete(members, counts, assignPartitions(name, members, counts))
   })
-  fc.assert(property, { seed })
+  await fc.assert(property, { seed })
 })
 
 it('range gives consecutive partitions, and the first members one more', () => {
@@ -57,7 +57,7 @@ it('range gives consecutive partitions, and the first members one more', () => {
   ])
 })
 
-it("cooperative-sticky never assigns another member's partition, and settles after a change of subscriptions", () => {
+it("cooperative-sticky never assigns another member's partition, and settles after a change of subscriptions", async () => {
   const property = fc.property(groups, groups, (first, { subscriptions }) => {
     const { counts } = first
     let assigned = assignPartitions(
@@ -80,7 +80,7 @@ it("cooperative-sticky never assigns another member's partition, and settles aft
       expect(round).toBeLessThan(4)
     }
   })
-  fc.assert(property, { seed })
+  await fc.assert(property, { seed })
 })
 
 it('cooperative-sticky ignores the claim of an earlier generation', () => {
@@ -92,7 +92,7 @@ it('cooperative-sticky ignores the claim of an earlier generation', () => {
   })
 })
 
-it('reads what it writes, and any other bytes without throwing', () => {
+it('reads what it writes, and any other bytes without throwing', async () => {
   const owned = [{ topic: 'ä', partition: 3 }]
   const subscription = { topics: new Set(['ä', 'b']), owned, generation: 7 }
   const bytes = writeClassicSubscription(subscription, 'rack', true)
@@ -107,5 +107,5 @@ it('reads what it writes, and any other bytes without throwing', () => {
       expect(() => [readClassicSubscription(damaged), readClassicAssignment(damaged)]).not.toThrow()
     },
   )
-  fc.assert(property, { seed, numRuns: 1000 })
+  await fc.assert(property, { seed, numRuns: 1000 })
 })

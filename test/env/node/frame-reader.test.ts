@@ -81,7 +81,7 @@ function pushInPieces(frames: FrameReader, stream: Uint8Array, sizes: readonly n
 }
 
 describe('FrameReader', () => {
-  test('NW-4: however the stream is cut, plain messages are told and all else is passed on as it came', () => {
+  test('NW-4: however the stream is cut, plain messages are told and all else is passed on as it came', async () => {
     const payload = fc.oneof(
       { weight: 8, arbitrary: fc.uint8Array({ minLength: 1, maxLength: 300 }) },
       {
@@ -104,7 +104,7 @@ describe('FrameReader', () => {
       }),
     )
     const sizes = fc.array(fc.oneof(fc.integer({ min: 1, max: 20 }), fc.integer({ min: 1, max: 70_000 })))
-    fc.assert(
+    await fc.assert(
       fc.property(fc.array(frame, { maxLength: 12 }), sizes, (sent, cuts) => {
         const { frames, messages, passedOn, fault } = reader()
         pushInPieces(frames, Buffer.concat(sent.flatMap((each) => each.frames.map(encode))), cuts)

@@ -20,9 +20,9 @@ class Receiver {
   }
 }
 
-test('X1: in whatever order messages grow and end, the oldest is read, and the others keep to the bound', () => {
+test('X1: in whatever order messages grow and end, the oldest is read, and the others keep to the bound', async () => {
   const step = fc.record({ index: fc.nat(4), ends: fc.nat(9).map((drawn) => drawn === 0) })
-  fc.assert(
+  await fc.assert(
     fc.property(fc.array(step, { minLength: 200, maxLength: 400 }), (steps) => {
       const readBytes = 100
       const unfinished = new UnfinishedMessages(clock, BYTES_MAX)

@@ -4,7 +4,7 @@ import { Fingerprints } from '../../../src/services/deduplication/fingerprints.t
 import { IdTable, sizeOfId } from '../../../src/services/deduplication/id-table.ts'
 import { seedFromEnv } from '../../support/seed.ts'
 
-it('finds what a list would, while it grows and expires', () => {
+it('finds what a list would, while it grows and expires', async () => {
   const step = fc.tuple(fc.array(fc.nat(40), { maxLength: 60, size: 'max' }), fc.nat(70))
   const property = fc.property(fc.array(step, { maxLength: 12 }), (steps) => {
     let [bytes, offset, startOffset, list] = [0, 2 ** 50, 2 ** 50, []]
@@ -27,7 +27,7 @@ it('finds what a list would, while it grows and expires', () => {
       expect([bytes, table.first?.offset]).toEqual([list.length * sizeOfId(), list[0]?.offset])
     }
   })
-  fc.assert(property, { seed: seedFromEnv('id table'), numRuns: 50 })
+  await fc.assert(property, { seed: seedFromEnv('id table'), numRuns: 50 })
 })
 
 it('allocates about what it charges, and gives similar IDs different fingerprints', () => {

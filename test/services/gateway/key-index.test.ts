@@ -11,7 +11,7 @@ const LOG = Array.from({ length: 120 }, (_, offset) => ({
 const at = (offset, epoch = 0) => ({ offset, epoch, isExact: true })
 const chunkOf = (start, end) => ({ start: at(start), end: at(end), events: LOG.slice(start, end), size: 0 })
 
-it('skips no record of a key and all others that it has, within its budget, however chunks overlap', () => {
+it('skips no record of a key and all others that it has, within its budget, however chunks overlap', async () => {
   const ranges = fc.array(fc.tuple(fc.nat(99), fc.integer({ min: 1, max: 20 })), {
     maxLength: 30,
     size: 'max',
@@ -39,7 +39,7 @@ it('skips no record of a key and all others that it has, within its budget, howe
     index.forget(history)
     expect(index.bytes).toBe(0)
   })
-  fc.assert(property, { seed: seedFromEnv('key index') })
+  await fc.assert(property, { seed: seedFromEnv('key index') })
 })
 
 it('caches chunks for five seconds, and counts the buffers that they keep', () => {

@@ -22,7 +22,7 @@ function accepts(read, text) {
   }
 }
 
-it('scanJson() accepts exactly what JSON.parse accepts', () => {
+it('scanJson() accepts exactly what JSON.parse accepts', async () => {
   const damaged = fc
     .tuple(json, fc.nat(), fc.nat(1), fc.option(piece, { nil: '', freq: 3 }))
     .map(([text, at, removed, added]) =>
@@ -31,7 +31,7 @@ it('scanJson() accepts exactly what JSON.parse accepts', () => {
         .join(''),
     )
   const jumbled = fc.array(piece, { maxLength: 6 }).map((pieces) => pieces.join(''))
-  fc.assert(
+  await fc.assert(
     fc.property(
       fc.oneof(json, damaged, jumbled),
       (text) => accepts(scanJson, text) === accepts(JSON.parse, text),
@@ -47,14 +47,14 @@ it('scanJson() matches brackets at any depth, and reads any number of escapes', 
   expect(accepts(scanJson, `"${'a\\n'.repeat(700_000)}"`)).toBe(true)
 })
 
-it('shallowJson() changes the value only below its depth', () => {
+it('shallowJson() changes the value only below its depth', async () => {
   const cut = (value, depth) => {
     if (typeof value !== 'object' || value === null) return value
     if (depth === 0) return null
     if (Array.isArray(value)) return value.map((item) => cut(item, depth - 1))
     return Object.fromEntries(Object.entries(value).map(([key, item]) => [key, cut(item, depth - 1)]))
   }
-  fc.assert(
+  await fc.assert(
     fc.property(json, fc.nat(3), (text, depth) => {
       expect(JSON.stringify(JSON.parse(shallowJson(text, depth)))).toBe(
         JSON.stringify(cut(JSON.parse(text), depth)),
@@ -64,7 +64,7 @@ it('shallowJson() changes the value only below its depth', () => {
   )
 })
 
-it('outlinedJson() keeps only the arrays and objects that fit the outline', () => {
+it('outlinedJson() keeps only the arrays and objects that fit the outline', async () => {
   const cut = (value, outline) => {
     if (typeof value !== 'object' || value === null) return value
     if (outline[0] !== (Array.isArray(value) ? '[' : '{')) return false
@@ -72,7 +72,7 @@ it('outlinedJson() keeps only the arrays and objects that fit the outline', () =
     return Object.fromEntries(Object.entries(value).map(([key, item]) => [key, cut(item, outline.slice(1))]))
   }
   const outlines = fc.array(fc.constantFrom('[', '{'), { maxLength: 4 }).map((brackets) => brackets.join(''))
-  fc.assert(
+  await fc.assert(
     fc.property(json, outlines, (text, outline) => {
       expect(JSON.stringify(JSON.parse(outlinedJson(text, outline)))).toBe(
         JSON.stringify(cut(JSON.parse(text), outline)),

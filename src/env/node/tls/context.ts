@@ -7,7 +7,6 @@ import {
   type SecureContext,
   type SecureContextOptions,
 } from 'node:tls'
-import { types } from 'node:util'
 import { decodeText, describeTextFault } from '../../../base/decode-text.ts'
 import { findPemBlocks, findPemFault } from '../../../base/pem.ts'
 import type { ServerIdentityCheck, TlsOptions } from '../../tls.ts'
@@ -68,7 +67,7 @@ function guarded(check: ServerIdentityCheck): ServerIdentityCheck {
       cause = thrown
     }
     if (cause instanceof Promise) cause.catch(() => undefined) // Ignore the outcome of a promise that the check returned: the server is rejected either way.
-    const message = types.isNativeError(cause)
+    const message = Error.isError(cause)
       ? cause.message
       : 'it must return undefined or an error, synchronously'
     return Object.assign(new Error(message, { cause }), { code: IDENTITY_REFUSED })

@@ -149,7 +149,7 @@ function identityOf(blocks: readonly string[], passphrase: string): Identity {
   }
   return {
     cert: chain.map(String).join(''),
-    key: key.export({ type: 'pkcs8', format: 'pem' }).toString(),
+    key: key.export({ type: 'pkcs8', format: 'pem' }),
     expiresAtMs: minOf(chain.map(({ validTo }) => Date.parse(validTo))),
   }
 }

@@ -86,6 +86,6 @@ function validity(days: number): { notBefore: Date; notAfter: Date } {
 function toPem(certificate: x509.X509Certificate, key: webcrypto.CryptoKey): KeyAndCertificate {
   return {
     cert: `${certificate.toString('pem')}\n`,
-    key: KeyObject.from(key).export({ type: 'pkcs8', format: 'pem' }).toString(),
+    key: KeyObject.from(key).export({ type: 'pkcs8', format: 'pem' }),
   }
 }

@@ -317,13 +317,13 @@ describe('OffsetStore', () => {
     expect(store.bytes).toBe(0)
   })
 
-  test('is the same after a log with tombstones as after the log compacted: random logs', () => {
+  test('is the same after a log with tombstones as after the log compacted: random logs', async () => {
     const seed = seedFromEnv('offset-store')
     const step = fc.record({
       ...{ group: fc.constantFrom('a', 'b'), topic: fc.constantFrom('orders', 'visits') },
       ...{ partition: fc.integer({ min: 0, max: 2 }), offset: fc.option(fc.nat(100)) },
     })
-    fc.assert(
+    await fc.assert(
       fc.property(fc.array(step, { maxLength: 40 }), (steps) => {
         const records = steps.map(({ group, topic, partition, offset }) => ({
           ...{ kind: 'OffsetCommit' as const, key: { group, topic, partition } },

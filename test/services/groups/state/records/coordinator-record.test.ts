@@ -43,9 +43,9 @@ describe.each(kinds)('%s', (kind) => {
     expect(decodeCoordinatorRecord(key, value)).toEqual(record)
   })
 
-  test('comes back as it was written: random values', () => {
+  test('comes back as it was written: random values', async () => {
     const { key, value, version } = coordinatorRecordKinds[kind]
-    fc.assert(
+    await fc.assert(
       fc.property(arbitraryValue(key, 0), arbitraryValue(value, version), (anyKey, anyValue) => {
         const record = { kind, key: anyKey as never, value: anyValue as never } as CoordinatorRecord
         const encoded = encodeCoordinatorRecord(record)
@@ -133,9 +133,9 @@ describe('decodeCoordinatorRecord()', () => {
       )
   })
 
-  test('returns, passes over or reports: any bytes', () => {
+  test('returns, passes over or reports: any bytes', async () => {
     const someKey = fc.tuple(fc.integer({ min: 0, max: 17 }), fc.uint8Array({ maxLength: 40 }))
-    fc.assert(
+    await fc.assert(
       fc.property(someKey, fc.option(fc.uint8Array({ maxLength: 200 })), ([number, rest], value) => {
         try {
           decodeCoordinatorRecord(bytesOf(0, number, ...rest), value)
