@@ -47,6 +47,10 @@ export const TYPE_CORRECTIONS: readonly Correction[] = [
   },
   { covers: /^construct BucketRestoreResult:/, note: 'Add `pointId` to a `BucketRestoreResult`' },
   { covers: /^construct BrokerConfig:/, note: 'Get a `BrokerConfig` from `loadBrokerConfig`' },
+  {
+    covers: /^construct (QueueRecord|RunningJob): Property 'isLastAttempt'/,
+    note: 'Add `isLastAttempt` to a `QueueRecord`',
+  },
   { covers: /^read SchemaExport\.isForeign:/, note: 'drop `isForeign` from a `SchemaExport`' },
   {
     covers:
