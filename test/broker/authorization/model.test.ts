@@ -49,9 +49,8 @@ it.each([1, 2])('every broker enforces exactly the acknowledged ACLs (A5), seed 
   const { cluster, connect, admin: first } = await startSecured({ seed: `acls ${seed}`, settings })
   await createTopics(first, TOPICS, [1, 2, 3])
   let list = []
-  for (const [round, [removed, ...added]] of fc
-    .sample(fc.tuple(entry, entry, entry, entry, entry), { seed, numRuns: 24 })
-    .entries()) {
+  const rounds = await fc.sample(fc.tuple(entry, entry, entry, entry, entry), { seed, numRuns: 24 })
+  for (const [round, [removed, ...added]] of rounds.entries()) {
     const admin = await connect('admin', (round % 3) + 1)
     const creations = added.map(({ user, sign, operation, pattern, host }) =>
       acl(user, `${sign}${operation} TOPIC ${pattern}`, host),

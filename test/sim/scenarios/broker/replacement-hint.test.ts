@@ -82,8 +82,13 @@ it('gives a worker hints without taking its job', async () => {
   })
   await cluster.run(() => deliveries.length > 0)
   await loseQuorum()
-  await cluster.pass(2 * HINT_INTERVAL_MS)
-  expect(hints.length).toSatisfy((count) => count >= 2 && count <= 3)
+  await cluster.pass(HINT_INTERVAL_MS)
+  // After a hint, the worker reports what it holds. That cannot be committed, so its failures keep it looking for another leader.
+  const failures = []
+  client.on('retry', ({ error }) => /ShareAcknowledge|orders-0/.test(error?.message) && failures.push(error))
+  await cluster.pass(HINT_INTERVAL_MS)
+  expect(hints.length).toSatisfy((count) => count >= 1 && count <= 3)
+  expect(failures).not.toEqual([])
   expect(deliveries.map(({ aborted }) => aborted)).toEqual([false])
   await cluster.run(Promise.all(others.map((host) => cluster.revive(host))))
   finish()
