@@ -6,6 +6,8 @@ const VARINT_BYTES_MAX = 10
 /** Below this magnitude, a doubled value is still exact as a JavaScript number. */
 const ZIGZAG_MAX = 2 ** 52
 
+const encoder = new TextEncoder()
+
 export class ValueWriter {
   /** The write position. Moving it back discards the bytes after it. */
   position = 0
@@ -56,6 +58,14 @@ export class ValueWriter {
     this.#reserve(size)
     writeUtf8(this.#bytes, this.position, text, size)
     this.position += size
+  }
+
+  /** Writes a string without a prefix. It assumes ASCII at first, which saves the pass that counts the bytes. */
+  utf8(text: string): void {
+    this.#reserve(text.length)
+    const { read, written } = encoder.encodeInto(text, this.#bytes.subarray(this.position))
+    this.position += written
+    if (read < text.length) this.raw(encoder.encode(text.slice(read)))
   }
 
   float(value: number): void {

@@ -35,13 +35,8 @@ export type Validate = (value: unknown, node?: JsonNode, quick?: JsonNode) => Sc
 
 export function exactValidator(schema: JsonSchema): Validate {
   const constraints = constraintsOf(schema)
-  const own = constraints.flatMap(({ compared, divisor }) => numbersIn([compared, divisor]))
-  const hasExactDivisors = constraints.every(({ divisor = 1 }) => fitsDouble(divisor))
-  // The doubles to which the schema's inexact numbers round. Rounding can make two different numbers equal but never reverses
-  // their order, so only a value that rounds to one of these doubles needs an exact comparison.
-  const blurred = new Set(own.filter((number) => !fitsDouble(number)).map(Number))
-  const isSharp = (number: JsonNumber): boolean =>
-    hasExactDivisors && fitsDouble(number) && !blurred.has(Number(number))
+  const own = numbersOf(constraints)
+  const isSharp = sharpnessTest(schema)
   return (value, node = schema.root, quick = node) => {
     const rounded = (): SchemaFault | null => findViolation(schema, quick, toDoubles(value))
     const numbers = numbersIn(value)
@@ -55,6 +50,17 @@ export function exactValidator(schema: JsonSchema): Validate {
       ? similar
       : new SchemaFault(violation.place, 'the schema does not allow it, if all digits of its numbers count')
   }
+}
+
+/** Returns a test of whether the schema judges a number as it judges the nearest double. */
+export function sharpnessTest(schema: JsonSchema): (number: JsonNumber) => boolean {
+  const constraints = constraintsOf(schema)
+  if (!constraints.every(({ divisor = 1 }) => fitsDouble(divisor))) return () => false
+  // The doubles to which the schema's inexact numbers round. Rounding can make two different numbers equal but never reverses
+  // their order, so only a value that rounds to one of these doubles needs an exact comparison.
+  const inexact = numbersOf(constraints).filter((number) => !fitsDouble(number))
+  const blurred = new Set(inexact.map(Number))
+  return blurred.size === 0 ? fitsDouble : (number) => fitsDouble(number) && !blurred.has(Number(number))
 }
 
 /** Returns a copy of each subschema that contains numbers, with the exact numbers restored. */
@@ -106,6 +112,10 @@ function constraintsOf({ places, written }: JsonSchema): Constraint[] {
     const divisor = node.multipleOf === undefined ? undefined : (original['multipleOf'] as JsonNumber)
     return divisor === undefined && Object.keys(compared).length === 0 ? [] : [{ node, compared, divisor }]
   })
+}
+
+function numbersOf(constraints: readonly Constraint[]): JsonNumber[] {
+  return constraints.flatMap(({ compared, divisor }) => numbersIn([compared, divisor]))
 }
 
 function rankOf(numbers: readonly JsonNumber[]): (number: JsonNumber) => number {

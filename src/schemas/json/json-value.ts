@@ -34,22 +34,41 @@ export function toJsonValue(schema: JsonSchema, given: unknown, path: Path = [])
     throw new SchemaFault('', `JSON has no number ${quote(value)}`)
   if (typeof value !== 'object' || value === null || value instanceof ExactNumber) return value
   deeper(path.length)
-  const convert = (item: unknown, step: string | number): unknown => {
-    path.push(step)
-    try {
-      return toJsonValue(schema, item, path)
-    } catch (error) {
-      throw within(typeof step === 'number' ? `[${step}]` : step, error)
-    } finally {
-      path.pop()
-    }
+  if (isList(value)) {
+    const items = [...value]
+    for (let index = 0; index < items.length; index++)
+      if (!isKept(items[index])) items[index] = convertPart(schema, items[index], path, index)
+    return items
   }
-  if (isList(value)) return Array.from(value, convert)
-  if (!isPlain(value) && BOXES.includes(tagOf(value))) return toJsonValue(schema, value.valueOf(), path)
-  const entries = isPlain(value)
-    ? Object.entries(value)
-    : entriesOfInstance(value, subschemasAt(schema, path))
-  return Object.fromEntries(entries.map(([key, item]) => [key, convert(item, key)]))
+  const isInstance = !isPlain(value)
+  if (isInstance && BOXES.includes(tagOf(value))) return toJsonValue(schema, value.valueOf(), path)
+  // V8 clones an object much faster than it adds its properties one by one. An assignment to an own `__proto__` is an ordinary one.
+  const copy: Record<string, unknown> = isInstance
+    ? Object.fromEntries(entriesOfInstance(value, subschemasAt(schema, path)))
+    : { ...value }
+  for (const key in copy) {
+    const item = copy[key]
+    if (isKept(item) || !Object.hasOwn(copy, key)) continue
+    const converted = convertPart(schema, item, path, key)
+    if (converted === undefined) Reflect.deleteProperty(copy, key)
+    else copy[key] = converted
+  }
+  return copy
+}
+
+function isKept(item: unknown): boolean {
+  return typeof item === 'string' || typeof item === 'boolean' || item === null || Number.isFinite(item)
+}
+
+function convertPart(schema: JsonSchema, item: unknown, path: Path, step: string | number): unknown {
+  path.push(step)
+  try {
+    return toJsonValue(schema, item, path)
+  } catch (error) {
+    throw within(typeof step === 'number' ? `[${step}]` : step, error)
+  } finally {
+    path.pop()
+  }
 }
 
 /**
