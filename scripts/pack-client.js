@@ -43,9 +43,13 @@ async function bundle(mode, folder) {
   )
 }
 
-/** A chunk's metadata does not list the packages that it loads on first use. @param {string} code */
+/**
+ * A chunk's metadata does not list the packages that it loads on first use. A call at the start of a string, as ajv has some, loads nothing.
+ *
+ * @param {string} code
+ */
 function lazyPackagesOf(code) {
-  return Array.from(code.matchAll(/\b(?:import|require)\("([^".][^"]*)"\)/g), ([, name]) => name)
+  return Array.from(code.matchAll(/(?<!['"`])\b(?:import|require)\("([^".][^"]*)"\)/g), ([, name]) => name)
 }
 
 /** Source maps would be a quarter of the installation. @param {string} folder */

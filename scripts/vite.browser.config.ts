@@ -21,7 +21,7 @@ const withoutPeerApis: Plugin = {
 const common: UserConfig = {
   plugins: [withoutPeerApis],
   publicDir: false,
-  resolve: { alias: [{ find: /^\.\/engine\.ts$/, replacement: INTERPRETED }] },
+  resolve: { alias: [{ find: /^(\.|.*\/protocol\/schema)\/engine\.ts$/, replacement: INTERPRETED }] },
   build: {
     emptyOutDir: false,
     target: 'es2022',

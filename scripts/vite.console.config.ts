@@ -26,7 +26,9 @@ export default defineConfig({
   base: './',
   publicDir: false,
   plugins: [copyFiles],
-  resolve: { alias: [{ find: /^\.\/engine\.ts$/, replacement: INTERPRETED }, PLATFORM_DECODER] },
+  resolve: {
+    alias: [{ find: /^(\.|.*\/protocol\/schema)\/engine\.ts$/, replacement: INTERPRETED }, PLATFORM_DECODER],
+  },
   // A test runner's NODE_ENV must not select React's development build.
   define: { 'process.env.NODE_ENV': '"production"' },
   oxc: { jsx: { development: false } },

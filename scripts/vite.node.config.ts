@@ -12,7 +12,10 @@ import { PLATFORM_DECODER } from './platform-decoder.ts'
 const LIBRARY = ['index', 'client', 'node', 'testing', 'kafkajs', 'opentelemetry', 'protocol']
 const CLIENT_LIBRARY = ['node', 'kafkajs', 'opentelemetry']
 /** Bundled into the client's package: installed, they have many times the size of the code that it uses. */
-const LARGE_PACKAGES = ['diff', 'long', 'pako', 'protobufjs']
+const LARGE_PACKAGES = [
+  ...['diff', 'long', 'pako', 'protobufjs'],
+  ...['ajv', 'fast-deep-equal', 'fast-uri', 'json-schema-traverse'],
+]
 const RECORDS_WORKER = 'src/node/records-worker.ts'
 const SCHEMA_WORKER = 'src/node/schema-worker.ts'
 const REAL_TIMERS = normalizePath(resolve('scripts/real-timers.js'))

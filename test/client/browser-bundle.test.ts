@@ -53,6 +53,8 @@ describe('the browser bundle', () => {
         ([, specifier]) => specifier!,
       )
       expect(specifiers.filter((specifier) => !specifier.startsWith('./'))).toEqual([])
+      // An option of ajv, which compiles strings.
+      expect(code.includes('ownProperties'), name).toBe(false)
     }
     const entry = Buffer.concat(readLoadedChunks(join(directory, 'millrace.js')))
     // A page's policy would report the attempt.

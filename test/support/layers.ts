@@ -388,6 +388,7 @@ export const PACKAGE_DOORS: Readonly<Record<string, readonly string[]>> = {
   avsc: ['src/schemas/avro/avro-check.ts'],
   protobufjs: ['src/schemas/protobuf/proto-parser.ts'],
   '@cfworker/json-schema': ['src/schemas/json/'],
+  ajv: ['src/schemas/json/compile-check.ts', 'bench/load/json-schema-load.ts'],
   croner: ['src/client/schedule/cron-ticks.ts'],
   diff: ['src/client/schemas/schema-diff.ts'],
   '@aws-sdk/client-s3': ['src/env/node/object-store/', 'bench/peers/minio.ts'],

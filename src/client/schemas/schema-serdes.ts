@@ -1,5 +1,6 @@
 /** Builds serializers and deserializers from a registry's schemas and their references. */
 import { loadModule } from '../../base/module-loads.ts'
+import { canCompile } from '../../protocol/schema/engine.ts'
 import { schemaIdAt } from '../../records/schema-id.ts'
 import { parseJson, stringifyJson } from '../../schemas/core/exact-json.ts'
 import type { FormatCodecs } from '../../schemas/core/format.ts'
@@ -85,7 +86,7 @@ export class SchemaSerdes {
     const style = styleOf(options)
     if (options.reader === undefined) return this.#deserializer<T>(null, style, options)
     const reader = await this.#sourceOf(toSchema(0, toBody(options.reader)), options)
-    const codecs = await loadCodecs(reader.type)
+    const codecs = await loadCodecs(reader.type, true)
     // Validate the reader schema now. Otherwise an invalid one would make every record fail to decode.
     checked('use the reader schema', () => codecs.decoder(reader, reader, style), 'CLIENT_BAD_ARGUMENT')
     return this.#deserializer<T>(reader, style, options)
@@ -115,7 +116,7 @@ export class SchemaSerdes {
   ): Promise<{ holder: SerializerId; source: SchemaSource; encode: (value: unknown) => Uint8Array }> {
     const { generation } = this.#cluster
     const source = await this.#sourceOf(schema, options)
-    const codecs = await loadCodecs(source.type)
+    const codecs = await loadCodecs(source.type, !style.isJson)
     const write = checked(
       `use schema ${id}`,
       () => codecs.encoder(source, { ...style, message: options.message }),
@@ -223,7 +224,7 @@ export class SchemaSerdes {
           'CLIENT_BAD_FORMAT',
           `Cannot ${attempt}: it is ${writer.type}, and the reader's schema is ${reader.type}`,
         )
-      const codecs = await loadCodecs(writer.type)
+      const codecs = await loadCodecs(writer.type, reader !== null)
       const decode = checked(attempt, () => codecs.decoder(writer, reader, style))
       return (bytes, start) => {
         try {
@@ -265,10 +266,18 @@ export class SchemaSerdes {
   }
 }
 
-function loadCodecs(type: SchemaType): Promise<FormatCodecs> {
-  return loadModule(CODECS[type]).catch((error: unknown) => {
+/** @param validates - Whether the codecs will validate a program's values. Only then does the compiler of JSON Schema repay its loading. */
+function loadCodecs(type: SchemaType, validates: boolean): Promise<FormatCodecs> {
+  // `canCompile` is a constant in the bundles for browsers, which therefore have no compiler.
+  const load = canCompile && validates && type === 'JSON' ? loadCompilingCodecs : CODECS[type]
+  return loadModule(load).catch((error: unknown) => {
     throw codecError(`Cannot load the codec for ${type}`, toError(error))
   })
+}
+
+async function loadCompilingCodecs(): Promise<FormatCodecs> {
+  const { jsonCodecsWith } = await import('../../schemas/json/json-codecs.ts')
+  return jsonCodecsWith((await import('../../schemas/json/compile-check.ts')).compileCheck)
 }
 
 function styleOf({ int64 = 'auto' }: Pick<SchemaDeserializerOptions, 'int64'>): ValueStyle {

@@ -52,7 +52,7 @@ export type Decode = (bytes: Uint8Array, start: number) => unknown
 
 /**
  * The encoder and decoder of one format, for clients. They are closures, not generated code, so they also run where a web page's
- * security policy forbids `eval`.
+ * security policy forbids `eval`. Only JSON Schema has a second edition, with a compiled check.
  */
 export interface FormatCodecs {
   encoder(source: SchemaSource, options: CodecOptions): Encode
