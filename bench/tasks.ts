@@ -8,6 +8,7 @@ import { floodLoad } from './load/flood-load.ts'
 import { handlerLoad } from './load/handler-load.ts'
 import { jobLoad } from './load/job-load.ts'
 import { jobSpeedLoad } from './load/job-speed-load.ts'
+import { jsonSchemaLoad } from './load/json-schema-load.ts'
 import { keyLoad } from './load/key-load.ts'
 import { nodeClientLoad } from './load/node-client-load.ts'
 import { registryLoad } from './load/registry-load.ts'
@@ -27,6 +28,7 @@ export const tasks = {
   'handler-load': handlerLoad,
   'job-load': jobLoad,
   'job-speed-load': jobSpeedLoad,
+  'json-schema-load': jsonSchemaLoad,
   'key-load': keyLoad,
   'node-client-load': nodeClientLoad,
   'rabbitmq-sustained-load': rabbitmqSustainedLoad,

@@ -21,6 +21,7 @@ import { keys } from './workloads/keys.ts'
 import { mirror } from './workloads/mirror.ts'
 import { resumingPages } from './workloads/resuming-pages.ts'
 import { schemas } from './workloads/schemas.ts'
+import { jsonSchema } from './workloads/json-schema.ts'
 import { tiered } from './workloads/tiered.ts'
 import { transactions } from './workloads/transactions.ts'
 
@@ -34,6 +35,7 @@ export const workloads: readonly Workload[] = [
   jobSpeeds,
   keys,
   schemas,
+  jsonSchema,
   tiered,
   groups,
   clients,
