@@ -1,6 +1,7 @@
 /** The tasks that a benchmark may run in a process of their own, by name. */
 import { pageLoad } from './limits/page-load.ts'
 import { wirePeer } from './limits/wire-peer.ts'
+import { callLoad } from './load/call-load.ts'
 import { clientLoad } from './load/client-load.ts'
 import { failOverLoad } from './load/fail-over-load.ts'
 import { groupLoad } from './load/group-load.ts'
@@ -21,6 +22,7 @@ import { rabbitmqSustainedLoad } from './peers/rabbitmq-sustained-load.ts'
 export const tasks = {
   'page-load': pageLoad,
   'wire-peer': wirePeer,
+  'call-load': callLoad,
   'client-load': clientLoad,
   'fail-over-load': failOverLoad,
   'flood-load': floodLoad,

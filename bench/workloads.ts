@@ -7,6 +7,7 @@ import { sustainedSuite } from './compare/sustained-suite.ts'
 import { limits } from './limits/limits.ts'
 import type { Workload } from './workload.ts'
 import { balance } from './workloads/balance.ts'
+import { calls } from './workloads/calls.ts'
 import { clients } from './workloads/clients.ts'
 import { compression } from './workloads/compression.ts'
 import { gateway } from './workloads/gateway.ts'
@@ -33,6 +34,7 @@ export const workloads: readonly Workload[] = [
   transactions,
   jobs,
   jobSpeeds,
+  calls,
   keys,
   schemas,
   jsonSchema,

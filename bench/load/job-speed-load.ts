@@ -3,6 +3,8 @@ import { createRequire } from 'node:module'
 import { setTimeout as sleep } from 'node:timers/promises'
 import { pathToFileURL } from 'node:url'
 import * as own from '../../src/index.ts'
+import { threadsCpuMs, totalCpuMs } from '../process-stats.ts'
+import { perSecond } from './per-second.ts'
 
 export type JobSpeedTarget =
   /** `library` is the client of another build. */
@@ -13,6 +15,10 @@ export type JobSpeedTarget =
 export type JobSpeedWork = JobSpeedCase & {
   /** Whether the queue has two priorities and stores results. */
   readonly hasResults?: boolean
+  /** Default: `JOB_TEXT_BYTES`. Only a backlog of `cost` has another size. */
+  readonly textBytes?: number
+  /** The server's process, for `cost` and `idle`. */
+  readonly serverPid?: number | undefined
 }
 
 type JobSpeedCase =
@@ -40,6 +46,18 @@ type JobSpeedCase =
   | { readonly kind: 'start'; readonly count: number; readonly concurrency: number }
   /** Runs a backlog. The result is jobs a second, from the start of the first job to the end of the last handler. */
   | { readonly kind: 'run'; readonly count: number; readonly concurrency: number; readonly handlerMs: number }
+  /** Makes `callCount` calls on a backlog of `count` named jobs. The result is the CPU time of client and server for one, in ms. */
+  | {
+      readonly kind: 'cost'
+      readonly count: number
+      readonly concurrency: number
+      readonly call: 'cancel' | 'getWithValue' | 'list' | 'counts'
+      readonly callCount: number
+    }
+  /** The result is how long an add waits behind `concurrency` calls of cancel on a backlog of `count` jobs, in ms. */
+  | { readonly kind: 'behind'; readonly count: number; readonly concurrency: number }
+  /** Each of `count` empty queues has a worker. The result is the server's CPU time in ms a second. */
+  | { readonly kind: 'idle'; readonly count: number; readonly concurrency: number }
 
 interface Job {
   readonly text: string
@@ -56,6 +74,13 @@ interface AddOptions {
 interface JobQueue {
   add(job: Job, options?: AddOptions): Promise<{ result(): Promise<unknown> }>
   get(name: string): Promise<unknown>
+  getWithValue(name: string): Promise<unknown>
+  cancel(name: string): Promise<unknown>
+  /** Reads the first `LISTED_COUNT` jobs with their values. */
+  list(): Promise<unknown>
+  counts(): Promise<unknown>
+  /** Gives another queue a worker, and resolves when that has run a job. */
+  addIdleQueue(name: string): Promise<unknown>
   /** Starts a worker. The promise rejects if the worker fails. */
   work(concurrency: number, handler: (job: Job) => Promise<unknown>): Promise<unknown>
   close(): Promise<unknown>
@@ -82,6 +107,9 @@ interface Bullmq {
   ) => Closable & {
     add(name: string, job: Job, options: object): Promise<BullmqJob>
     getJob(id: string): Promise<BullmqJob>
+    getJobs(states: string[], first: number, last: number, isAscending: boolean): Promise<unknown>
+    getJobCounts(): Promise<unknown>
+    remove(id: string): Promise<unknown>
   }
   readonly QueueEvents: new (name: string, options: object, backend: unknown) => Closable
   readonly Worker: new (
@@ -98,6 +126,12 @@ const ADD_INTERVAL_MS = 20
 const RESULT_INTERVAL_MS = 10
 const DEBOUNCE = { nameCount: 20, delayMs: 60_000 }
 const BACKLOG_CONCURRENCY = 64
+const LISTED_COUNT = 20
+/** A prime, so that steps of this size visit each job of a backlog once, in scattered order. */
+const NAME_STEP = 7919
+/** An add that is sent at once could overtake the cancellations, which first look up their jobs. */
+const CANCEL_LEAD_MS = 100
+const IDLE_MS_PER_QUEUE = 40
 const CASE_MS_MAX = 120_000
 
 const medianOf = (values: number[]): number => values.sort((a, b) => a - b)[values.length >> 1]!
@@ -130,6 +164,8 @@ async function measure(queue: JobQueue, work: JobSpeedWork, openedMs: number): P
   const { count, concurrency } = work
   if (work.kind === 'result' || work.kind === 'results' || work.kind === 'first')
     return measureResults(queue, work, openedMs)
+  if (work.kind === 'idle') return measureIdle(queue, work)
+  if (work.kind === 'cost' || work.kind === 'behind') return measureOnBacklog(queue, work)
   // The first job creates the queue and opens the connections, and is not measured.
   await queue.add(newJob())
   const add = (optionsOf: (index: number) => AddOptions) => (index: number) =>
@@ -162,24 +198,51 @@ async function measure(queue: JobQueue, work: JobSpeedWork, openedMs: number): P
   return (1000 * count) / (performance.now() - startMs!)
 }
 
+async function measureOnBacklog(
+  queue: JobQueue,
+  work: Extract<JobSpeedWork, { kind: 'cost' | 'behind' }>,
+): Promise<number> {
+  const { count, concurrency, textBytes = JOB_TEXT_BYTES } = work
+  const job = { text: 'x'.repeat(textBytes), addedMs: 0 }
+  await perSecond(count, BACKLOG_CONCURRENCY, (index) => queue.add(job, namingOf('all', index)))
+  let visitCount = 0
+  const call = (): Promise<unknown> =>
+    queue[work.kind === 'cost' ? work.call : 'cancel'](
+      namingOf('all', (visitCount++ * NAME_STEP) % count).name!,
+    )
+  // The first call opens connections, and is not measured.
+  await call()
+  if (work.kind === 'cost') {
+    const startMs = totalCpuMs([work.serverPid!])
+    await perSecond(work.callCount, concurrency, call)
+    return (totalCpuMs([work.serverPid!]) - startMs) / work.callCount
+  }
+  const cancelled = Promise.all(Array.from({ length: concurrency }, call))
+  await Promise.race([cancelled, sleep(CANCEL_LEAD_MS)])
+  const startMs = performance.now()
+  await queue.add(newJob())
+  const waitMs = performance.now() - startMs
+  await cancelled
+  return waitMs
+}
+
+/** All rounds use the same queues, so that none pays for those of an earlier round. */
+async function measureIdle(
+  queue: JobQueue,
+  { count, concurrency, serverPid }: JobSpeedWork,
+): Promise<number> {
+  await perSecond(count, concurrency, (index) => queue.addIdleQueue(`idle-${index}`))
+  const idleMs = count * IDLE_MS_PER_QUEUE
+  // The start of the last workers is not measured.
+  await sleep(idleMs / 2)
+  const [startMs, startCpuMs] = [performance.now(), threadsCpuMs([serverPid!])]
+  await sleep(idleMs)
+  return (1000 * (threadsCpuMs([serverPid!]) - startCpuMs)) / (performance.now() - startMs)
+}
+
 function namingOf(naming: 'all' | 'half' | 'debounced' | undefined, index: number): AddOptions {
   if (naming === 'debounced') return { name: `job-${index % DEBOUNCE.nameCount}`, isDebounced: true }
   return naming === 'all' || (naming === 'half' && index % 2 === 0) ? { name: `job-${index}` } : {}
-}
-
-/** @returns Calls a second. */
-async function perSecond(
-  count: number,
-  concurrency: number,
-  call: (index: number) => Promise<unknown>,
-): Promise<number> {
-  const startMs = performance.now()
-  let nextIndex = 0
-  const callInTurn = async (): Promise<void> => {
-    while (nextIndex < count) await call(nextIndex++)
-  }
-  await Promise.all(Array.from({ length: concurrency }, callInTurn))
-  return (1000 * count) / (performance.now() - startMs)
 }
 
 async function measureResults(queue: JobQueue, work: JobSpeedWork, openedMs: number): Promise<number> {
@@ -254,6 +317,15 @@ async function openMillrace(
         ...(isDebounced === true && { ifExists: 'replace', notBefore: Date.now() + DEBOUNCE.delayMs }),
       }),
     get: (jobName) => jobs.get(jobName),
+    getWithValue: (jobName) => jobs.get(jobName, { withValue: true }),
+    cancel: (jobName) => jobs.cancel(jobName),
+    list: () => jobs.list({ limit: LISTED_COUNT }),
+    counts: () => jobs.counts(),
+    async addIdleQueue(other) {
+      const idle = worker.jobs(other)
+      await idle.add(1)
+      return new Promise((resolve, reject) => void idle.run(resolve).catch(reject))
+    },
     work: (concurrency, handler) =>
       worker.jobs<Job>(name, settings).run(({ value }) => handler(value), { concurrency }),
     close: () => Promise.all([producer.close(), worker.close()]),
@@ -282,6 +354,8 @@ async function openBullmq(
     await part.waitUntilReady()
   }
   let worker: InstanceType<Bullmq['Worker']> | undefined
+  const idleParts: Closable[] = []
+  const get = async (id: string): Promise<string> => (await queue.getJob(id)).getState()
   return {
     async add(job, { name: id, isUrgent, isDebounced } = {}) {
       const { delayMs } = DEBOUNCE
@@ -292,7 +366,18 @@ async function openBullmq(
       const added = await queue.add(name, job, options)
       return { result: () => added.waitUntilFinished(events) }
     },
-    get: async (id) => (await queue.getJob(id)).getState(),
+    get,
+    getWithValue: get,
+    cancel: (id) => queue.remove(id),
+    list: () => queue.getJobs(['waiting', 'prioritized'], 0, LISTED_COUNT - 1, true),
+    counts: () => queue.getJobCounts(),
+    async addIdleQueue(other) {
+      const idle = new Queue(other, { connection }, backend)
+      await idle.add(other, newJob(), {})
+      return new Promise((resolve) => {
+        idleParts.push(idle, new Worker(other, async (job) => resolve(job), { connection }, backend))
+      })
+    },
     work(concurrency, handler) {
       worker = new Worker(
         name,
@@ -302,6 +387,6 @@ async function openBullmq(
       )
       return worker.run()
     },
-    close: () => Promise.all([queue.close(), worker?.close(), events?.close()]),
+    close: () => Promise.all([queue, worker, events, ...idleParts].map(async (part) => part?.close())),
   }
 }

@@ -22,6 +22,7 @@ import {
 } from '../workload.ts'
 
 const WITH_RESULTS = { concurrency: 8, hasResults: true }
+const COST = { ...WITH_RESULTS, kind: 'cost', count: 10_000, concurrency: 1 } as const
 const SECTIONS: Readonly<Record<string, JobSpeedWork>> = {
   'add, 1 at a time': { kind: 'add', count: 1000, concurrency: 1 },
   'add, 64 at a time': { kind: 'add', count: 5000, concurrency: 64 },
@@ -52,6 +53,12 @@ const SECTIONS: Readonly<Record<string, JobSpeedWork>> = {
   'end of a handler of 300 ms to result': { ...WITH_RESULTS, kind: 'result', count: 5, handlerMs: 300 },
   'awaited results, 64 callers': { ...WITH_RESULTS, kind: 'results', count: 1500, concurrency: 64 },
   'new queue to first result': { ...WITH_RESULTS, kind: 'first', count: 1 },
+  'cancel, 64 at a time': { ...COST, call: 'cancel', callCount: 256, count: 5000, concurrency: 64 },
+  'add behind 200 calls of cancel': { ...WITH_RESULTS, kind: 'behind', count: 5000, concurrency: 200 },
+  'get with its value, 16 at a time': { ...COST, call: 'getWithValue', callCount: 256, concurrency: 16 },
+  'list of 20': { ...COST, call: 'list', callCount: 50 },
+  'counts on a backlog': { ...COST, call: 'counts', callCount: 50, count: 20_000, textBytes: 2000 },
+  '100 idle queues with workers': { kind: 'idle', count: 100, concurrency: 10 },
 }
 const METRICS: Readonly<Record<JobSpeedWork['kind'], Omit<Metric, 'value'>>> = {
   add: { name: 'throughput', unit: 'adds/s', better: 'higher' },
@@ -61,13 +68,20 @@ const METRICS: Readonly<Record<JobSpeedWork['kind'], Omit<Metric, 'value'>>> = {
   first: { name: 'wait', unit: 'ms', better: 'lower' },
   start: { name: 'median wait', unit: 'ms', better: 'lower' },
   run: { name: 'throughput', unit: 'jobs/s', better: 'higher' },
+  cost: { name: 'CPU of client and server', unit: 'ms/call', better: 'lower' },
+  behind: { name: 'wait', unit: 'ms', better: 'lower' },
+  idle: { name: 'CPU of the server', unit: 'ms/s', better: 'lower' },
 }
+/** These cases run only on a system with a `serverPid`. */
+const SERVER_KINDS: readonly JobSpeedWork['kind'][] = ['cost', 'behind', 'idle']
 const TOY_DIVISOR = 20
 
 interface QueueSystem {
   readonly name: string
   readonly durability: Durability
   readonly target: JobSpeedTarget
+  /** Given for Millrace and for its peer, Redis with fsync. */
+  readonly serverPid?: number | undefined
 }
 
 export const jobSpeeds: Workload = {
@@ -75,26 +89,33 @@ export const jobSpeeds: Workload = {
   summary: 'one node: the rates and waits of adds, jobs and results, beside BullMQ on Redis and PostgreSQL',
   flags: ['--baseline'],
   open: async (context) => {
-    const { bootstrap } = await BrokerProcess.start(context, { directory: join(context.directory, 'broker') })
+    const { bootstrap, pid } = await BrokerProcess.start(context, {
+      directory: join(context.directory, 'broker'),
+    })
     const systems: QueueSystem[] = [
-      { name: 'Millrace', durability: 'disk', target: { bootstrap } },
+      { name: 'Millrace', durability: 'disk', target: { bootstrap }, serverPid: pid },
       ...(context.baseline === null ? [] : [await startBaseline(context)]),
       ...(context.isToy ? [] : await startBullmqSystems(context)),
     ]
     const cases: Case[] = []
-    for (const { name, durability, target } of systems) {
+    for (const { name, durability, target, serverPid } of systems) {
       const load = await startLoad(context, 'job-speed-load', target)
       for (const [section, full] of Object.entries(SECTIONS)) {
         // BullMQ on PostgreSQL does not finish this case.
         if (full.kind === 'results' && 'backend' in target && target.backend === 'postgres') continue
-        const work = { ...full, count: context.isToy ? Math.ceil(full.count / TOY_DIVISOR) : full.count }
+        if (SERVER_KINDS.includes(full.kind) && serverPid === undefined) continue
+        const work = {
+          ...full,
+          serverPid,
+          count: context.isToy ? Math.ceil(full.count / TOY_DIVISOR) : full.count,
+        }
         cases.push({
           name: `${section}, ${name}`,
           section,
           conditions: {
             ...NO_CONDITIONS,
             durability,
-            recordBytes: JOB_TEXT_BYTES,
+            recordBytes: work.textBytes ?? JOB_TEXT_BYTES,
             inFlightMax: work.concurrency,
             replicas: 1,
             transport: 'TCP',
@@ -112,12 +133,13 @@ export const jobSpeeds: Workload = {
 
 async function startBaseline(context: WorkloadContext): Promise<QueueSystem> {
   const main = findBaseline(context, 'dist/cli/main.js')
-  const { bootstrap } = await BrokerProcess.start(context, {
+  const { bootstrap, pid } = await BrokerProcess.start(context, {
     directory: join(context.directory, 'baseline'),
     main,
   })
   return {
     name: 'baseline',
+    serverPid: pid,
     durability: 'disk',
     target: { bootstrap, library: findBaseline(context, 'dist/lib/index.js') },
   }
@@ -138,8 +160,9 @@ async function startBullmqSystems(context: WorkloadContext): Promise<QueueSystem
       ['BullMQ on Redis in memory', 'memory', memoryPort],
       ['BullMQ on Redis with fsync', 'disk', syncedPort],
     ] as const) {
-      startRedis({ ...context, durability }, newDirectory(), port)
-      systems.push({ name, durability, target: { bullmq, backend: 'redis', port } })
+      const { pid } = startRedis({ ...context, durability }, newDirectory(), port)
+      const serverPid = durability === 'disk' ? pid : undefined
+      systems.push({ name, durability, target: { bullmq, backend: 'redis', port }, serverPid })
     }
   if (isInstalled('PostgreSQL', findPostgres() !== null, 'Install the package postgresql')) {
     await startPostgres(context, newDirectory(), postgresPort)
