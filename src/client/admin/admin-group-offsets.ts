@@ -10,7 +10,7 @@ import { errorByCode } from '../../protocol/errors.ts'
 import { REDRIVE_GROUP_SUFFIX } from '../../records/dead-letter-marks.ts'
 import { groupBy } from '../../base/group-by.ts'
 import type { GroupOffsets, ListGroupOffsetsOptions } from './admin-group-types.ts'
-import { forEachGroup, nonEmptyError, repeated } from './admin-groups.ts'
+import { ALL_MERGED, forEachGroup, nonEmptyError, repeated } from './admin-groups.ts'
 import type { AdminRequests } from './admin-requests.ts'
 import type { AdminOptions } from './admin-types.ts'
 import type { ReadyLink } from '../cluster/broker-link.ts'
@@ -40,30 +40,45 @@ export async function listGroupOffsets(
   requireStable = true,
   readMetadata: (stored: string | null) => string | null = applicationMetadata,
 ): Promise<GroupOffsets[]> {
-  return forEachGroup(requests, 'Cannot list committed offsets', groupIds, options, async (coordinator) => {
-    const { groupId } = coordinator
-    const attempted = `Cannot list the committed offsets of group '${groupId}'`
-    const bodyFor = (ready: ReadyLink) => fetchBody(ready, groupId, options.partitions, requireStable)
-    return repeated(requests, coordinator, attempted, options, async (timeoutMs) => {
-      const sent = { timeoutMs, signal: options.signal, versionMax: FETCH_BY_NAME_VERSION_MAX }
-      const answer = await coordinator.request('OffsetFetch', bodyFor, sent)
-      const group = answer.groups[0] ?? answer
-      if (coordinator.handleTransientError(group.errorCode)) return null
-      if (group.errorCode !== 0) throw brokerError(attempted, group.errorCode)
-      const offsets: CommittedOffset[] = []
-      for (const { name: topic, partitions } of group.topics) {
-        for (const { partitionIndex: partition, committedOffset, metadata, errorCode } of partitions) {
-          if (coordinator.handleTransientError(errorCode)) return null
-          if (errorCode !== 0)
-            throw brokerError(`${attempted} in ${topic}-${partition}`, errorCode, null, { topic, partition })
-          const isNone = committedOffset < 0
-          const [offset, words] = isNone ? [null, null] : [committedOffset, readMetadata(metadata)]
-          offsets.push({ topic, partition, offset, metadata: words })
-        }
+  return forEachGroup(
+    requests,
+    'Cannot list committed offsets',
+    groupIds,
+    options,
+    (coordinator) => readGroupOffsets(requests, coordinator, options, requireStable, readMetadata),
+    ALL_MERGED,
+  )
+}
+
+export async function readGroupOffsets(
+  requests: AdminRequests,
+  coordinator: GroupCoordinator,
+  options: ListGroupOffsetsOptions,
+  requireStable: boolean,
+  readMetadata: (stored: string | null) => string | null = applicationMetadata,
+): Promise<GroupOffsets> {
+  const { groupId } = coordinator
+  const attempted = `Cannot list the committed offsets of group '${groupId}'`
+  const bodyFor = (ready: ReadyLink) => fetchBody(ready, groupId, options.partitions, requireStable)
+  return repeated(requests, coordinator, attempted, options, async (timeoutMs) => {
+    const sent = { timeoutMs, signal: options.signal, versionMax: FETCH_BY_NAME_VERSION_MAX }
+    const answer = await coordinator.request('OffsetFetch', bodyFor, sent)
+    const group = answer.groups[0] ?? answer
+    if (coordinator.handleTransientError(group.errorCode)) return null
+    if (group.errorCode !== 0) throw brokerError(attempted, group.errorCode)
+    const offsets: CommittedOffset[] = []
+    for (const { name: topic, partitions } of group.topics) {
+      for (const { partitionIndex: partition, committedOffset, metadata, errorCode } of partitions) {
+        if (coordinator.handleTransientError(errorCode)) return null
+        if (errorCode !== 0)
+          throw brokerError(`${attempted} in ${topic}-${partition}`, errorCode, null, { topic, partition })
+        const isNone = committedOffset < 0
+        const [offset, words] = isNone ? [null, null] : [committedOffset, readMetadata(metadata)]
+        offsets.push({ topic, partition, offset, metadata: words })
       }
-      offsets.sort((a, b) => (a.topic === b.topic ? a.partition - b.partition : a.topic < b.topic ? -1 : 1))
-      return { groupId, offsets }
-    })
+    }
+    offsets.sort((a, b) => (a.topic === b.topic ? a.partition - b.partition : a.topic < b.topic ? -1 : 1))
+    return { groupId, offsets }
   })
 }
 

@@ -1,7 +1,7 @@
 /**
  * Lists, describes and deletes groups. Their offsets are handled in admin-group-offsets.ts. Control plane.
  *
- * Each group's request goes to its coordinator, several groups at a time. A request is retried until the timeout while
+ * Each group's request goes to its coordinator, merged with those of other groups. A request is retried until the timeout while
  * the coordinator is loading or has moved. A deletion whose response was lost is retried too, and a group that no
  * longer exists then counts as deleted.
  */
@@ -19,6 +19,7 @@ import type { AdminRequests } from './admin-requests.ts'
 import type { AdminOptions } from './admin-types.ts'
 import { askCoordinators } from './ask-coordinators.ts'
 import { findListingGap, reportListingGap } from './listing-gap.ts'
+import { MergedCoordinators } from './merged-coordinators.ts'
 import { abortable } from '../abortable-waits.ts'
 import { RETRY, retry } from '../retry.ts'
 import { checkList } from '../check-options.ts'
@@ -40,6 +41,8 @@ import { mapConcurrently } from '../../base/map-concurrently.ts'
  * other requests.
  */
 const GROUPS_AT_ONCE = 32
+/** For `forEachGroup` with an `ask` whose requests are all merged. `atOnce` is then the most groups in one request. */
+export const ALL_MERGED = { atOnce: 128 } as const
 /** The maximum number of members that an error message lists. */
 const NAMED_MEMBERS_MAX = 5
 /** Versions of ListGroups with states (KIP-518) and with types (KIP-848). */
@@ -141,12 +144,17 @@ export async function describeGroups(
   groupIds: readonly string[],
   options: AdminOptions,
 ): Promise<GroupDescription[]> {
-  return forEachGroup(requests, 'Cannot describe groups', groupIds, options, (coordinator) =>
-    describeGroup(requests, coordinator, options),
+  return forEachGroup(
+    requests,
+    'Cannot describe groups',
+    groupIds,
+    options,
+    (coordinator) => describeGroup(requests, coordinator, options),
+    ALL_MERGED,
   )
 }
 
-async function describeGroup(
+export async function describeGroup(
   requests: AdminRequests,
   coordinator: GroupCoordinator,
   options: AdminOptions,
@@ -287,28 +295,38 @@ export async function deleteGroups(
   groupIds: readonly string[],
   options: AdminOptions,
 ): Promise<void> {
-  await forEachGroup(requests, 'Cannot delete groups', groupIds, options, async (coordinator) => {
-    const { groupId } = coordinator
-    const attempted = `Cannot delete group '${groupId}'`
-    // Whether an earlier attempt may have deleted the group, because its response was lost or inconclusive.
-    let isUnsure = false
-    const code = await repeated(requests, coordinator, attempted, options, async (timeoutMs) => {
-      const wasUnsure = isUnsure
-      const bodyFor = (): RequestInputOf<'DeleteGroups'> => {
-        isUnsure = true // From here on, the request may reach the broker.
-        return { groupsNames: [groupId] }
-      }
-      const answer = await coordinator.request('DeleteGroups', bodyFor, { timeoutMs, signal: options.signal })
-      const { errorCode } = only(answer.results, attempted)
-      const { name } = errorByCode(errorCode)
-      if (name === 'GROUP_ID_NOT_FOUND' && wasUnsure) return 0
-      isUnsure = wasUnsure || name === 'COORDINATOR_NOT_AVAILABLE'
-      return coordinator.handleTransientError(errorCode) ? null : errorCode
-    })
-    const { name } = errorByCode(code)
-    if (name === 'NON_EMPTY_GROUP') throw await nonEmptyError(requests, coordinator, attempted, options)
-    if (code !== 0) throw brokerError(attempted, code)
-  })
+  await forEachGroup(
+    requests,
+    'Cannot delete groups',
+    groupIds,
+    options,
+    async (coordinator) => {
+      const { groupId } = coordinator
+      const attempted = `Cannot delete group '${groupId}'`
+      // Whether an earlier attempt may have deleted the group, because its response was lost or inconclusive.
+      let isUnsure = false
+      const code = await repeated(requests, coordinator, attempted, options, async (timeoutMs) => {
+        const wasUnsure = isUnsure
+        const bodyFor = (): RequestInputOf<'DeleteGroups'> => {
+          isUnsure = true // From here on, the request may reach the broker.
+          return { groupsNames: [groupId] }
+        }
+        const answer = await coordinator.request('DeleteGroups', bodyFor, {
+          timeoutMs,
+          signal: options.signal,
+        })
+        const { errorCode } = only(answer.results, attempted)
+        const { name } = errorByCode(errorCode)
+        if (name === 'GROUP_ID_NOT_FOUND' && wasUnsure) return 0
+        isUnsure = wasUnsure || name === 'COORDINATOR_NOT_AVAILABLE'
+        return coordinator.handleTransientError(errorCode) ? null : errorCode
+      })
+      const { name } = errorByCode(code)
+      if (name === 'NON_EMPTY_GROUP') throw await nonEmptyError(requests, coordinator, attempted, options)
+      if (code !== 0) throw brokerError(attempted, code)
+    },
+    ALL_MERGED,
+  )
 }
 
 /** Builds the error for a change that requires an empty group. The message names the group's members. */
@@ -339,7 +357,7 @@ export async function forEachGroup<T>(
   groupIds: readonly string[],
   options: AdminOptions,
   ask: (coordinator: GroupCoordinator) => Promise<T>,
-  kind: CoordinatorKind = 'group',
+  { kind = 'group', atOnce = GROUPS_AT_ONCE }: { kind?: CoordinatorKind; atOnce?: number } = {},
 ): Promise<T[]> {
   // Reject a plain string, whose characters would each be treated as a group ID.
   checkList(attempted, groupIds, 'billing')
@@ -349,11 +367,16 @@ export async function forEachGroup<T>(
   const distinct = [...new Set(groupIds)]
   // The groups that were not attempted share one error, because creating an error for each could take minutes.
   let stopError: ClientError | null = null
-  await mapConcurrently(distinct, GROUPS_AT_ONCE, async (groupId) => {
+  const merged =
+    kind === 'group' && distinct.length > 1 ? new MergedCoordinators(requests.cluster, options.signal) : null
+  await mapConcurrently(distinct, atOnce, async (groupId) => {
     try {
       stopError ??= findStopError(requests, attempted, options)
       if (stopError !== null) throw stopError
-      results.set(groupId, await ask(new GroupCoordinator(requests.cluster, groupId, kind)))
+      results.set(
+        groupId,
+        await ask(merged?.of(groupId) ?? new GroupCoordinator(requests.cluster, groupId, kind)),
+      )
     } catch (error) {
       failures.set(groupId, asFailure(groupId, error))
     }

@@ -209,7 +209,9 @@ function forEachId<T>(
       attempt(coordinator, attempted, timeoutMs),
     )
   }
-  return forEachGroup(requests, `Cannot ${verb} transactional IDs`, ids, options, run, 'transactional ID')
+  return forEachGroup(requests, `Cannot ${verb} transactional IDs`, ids, options, run, {
+    kind: 'transactional ID',
+  })
 }
 
 function leaderOf({ cluster }: AdminRequests, attempted: string, location: TopicPartition): BrokerLink {

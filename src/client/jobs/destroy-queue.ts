@@ -19,11 +19,18 @@ import type { ListSchedulesOptions, ScheduleDescription } from '../schedule/sche
 
 import { alterConfigs, describeConfigs } from '../admin/admin-configs.ts'
 
-import { listGroupOffsets } from '../admin/admin-group-offsets.ts'
+import { listGroupOffsets, readGroupOffsets } from '../admin/admin-group-offsets.ts'
 import type { GroupListing } from '../admin/admin-group-types.ts'
-import { deleteGroups, describeGroups, forEachGroup, listGroups } from '../admin/admin-groups.ts'
+import {
+  ALL_MERGED,
+  deleteGroups,
+  describeGroup,
+  describeGroups,
+  forEachGroup,
+  listGroups,
+} from '../admin/admin-groups.ts'
 import { checkPermissions } from '../admin/admin-permissions.ts'
-import { describePartitions, describeSettings, findPartitions } from '../admin/admin-queues.ts'
+import { describePartitions, findPartitions } from '../admin/admin-queues.ts'
 import type { AdminRequests } from '../admin/admin-requests.ts'
 import { listTopics } from '../admin/admin-topics.ts'
 import { isMillraceCluster } from '../admin/admin-features.ts'
@@ -37,6 +44,8 @@ export interface ScheduleAdmin {
 }
 
 const REMOVALS_AT_ONCE = 256
+/** The settings of this many queues take about 140 kB of a response. */
+const QUEUES_PER_REQUEST = 100
 
 type QueueTopics = ResponseOf<'AlterQueue'>['topics']
 
@@ -165,19 +174,31 @@ async function findOtherUsers(
   const kinds = new Map(groups.map((each) => [each.groupId, each.kind]))
   const others = [...kinds.keys()].filter((id) => id !== groupId && id !== redriveGroupOf(groupId))
   const users = new Map<string, string>()
-  await forEachGroup(requests, attempted, others, options, async (coordinator) => {
-    const { groupId: id } = coordinator
-    const isQueue = kinds.get(id) === 'share'
-    const [group] = (await unlessMissing(describeGroups(requests, [id], options))) ?? []
-    const positions = isQueue
-      ? await unlessMissing(describePartitions(requests, coordinator, options))
-      : (await unlessMissing(listGroupOffsets(requests, [id], options, false)))?.[0]!.offsets
-    const assigned = group?.members.flatMap(({ assignment }) => assignment ?? []) ?? []
-    for (const { topic } of [...(positions ?? []), ...assigned]) users.set(topic, id)
-    if (isQueue)
-      for (const { name } of queueTopics(id, await describeSettings(requests, id, options)))
-        users.set(name, id)
-  })
+  await forEachGroup(
+    requests,
+    attempted,
+    others,
+    options,
+    async (coordinator) => {
+      const { groupId: id } = coordinator
+      const isQueue = kinds.get(id) === 'share'
+      const group = await unlessMissing(describeGroup(requests, coordinator, options))
+      const positions = isQueue
+        ? await unlessMissing(describePartitions(requests, coordinator, options))
+        : (await unlessMissing(readGroupOffsets(requests, coordinator, options, false)))?.offsets
+      const assigned = group?.members.flatMap(({ assignment }) => assignment ?? []) ?? []
+      for (const { topic } of [...(positions ?? []), ...assigned]) users.set(topic, id)
+    },
+    ALL_MERGED,
+  )
+  const queues = others
+    .filter((id) => kinds.get(id) === 'share')
+    .map((name) => ({ type: 'group', name }) as const)
+  for (let index = 0; index < queues.length; index += QUEUES_PER_REQUEST) {
+    const some = queues.slice(index, index + QUEUES_PER_REQUEST)
+    for (const { name: id, configs } of await describeConfigs(requests, some, options))
+      for (const { name } of queueTopics(id, settingsOf(configs))) users.set(name, id)
+  }
   return users
 }
 
