@@ -10,6 +10,7 @@ import type {
   QuorumDescription,
   QuorumReplica,
 } from './admin-cluster-types.ts'
+import type { TopicPartition } from '../cluster/topic-info.ts'
 import type { AdminRequests } from './admin-requests.ts'
 import { checkDeletions } from './admin-records.ts'
 import type { AdminOptions, RecordDeletion } from './admin-types.ts'
@@ -55,24 +56,27 @@ export async function describeLogDirs(
 }
 
 /** @throws {ClientError} `CLIENT_BAD_ARGUMENT` if no live broker has that id. */
+/** @param only - The partitions to list; default: all. Those with `before` come with the effect of that deletion. */
 export async function logDirsOf(
   requests: AdminRequests,
   brokerId: number,
   options: AdminOptions,
-  trims?: readonly RecordDeletion[],
+  only?: readonly (TopicPartition & Partial<RecordDeletion>)[],
 ): Promise<LogDirDescription[]> {
   const named = Array.from(
-    groupBy(trims ?? [], ({ topic }) => topic),
+    groupBy(only ?? [], ({ topic }) => topic),
     ([topic, some]) => ({
       topic,
       partitions: some.map(({ partition }) => partition),
-      trimOffsets: some.map(({ before }) => (before === 'end' ? Number.MAX_SAFE_INTEGER : before)),
+      trimOffsets: some.flatMap(({ before }) =>
+        before === 'end' ? Number.MAX_SAFE_INTEGER : (before ?? []),
+      ),
     }),
   )
   const attempted = `Cannot describe the log directories of broker ${brokerId}`
   const answer = await requests.link(brokerId).request(
     'DescribeLogDirs',
-    { topics: trims === undefined ? null : named, brokerId },
+    { topics: only === undefined ? null : named, brokerId },
     {
       signal: options.signal,
       timeoutMs: requests.timeoutMs(options),

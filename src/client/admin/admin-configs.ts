@@ -21,7 +21,7 @@ export async function describeConfigs(
   resources: readonly ConfigResource[],
   options: DescribeConfigsOptions,
 ): Promise<ConfigDescription[]> {
-  const found: ConfigDescription[] = []
+  const found = new Map<string, ConfigDescription>()
   checkList('Cannot describe configurations', resources, { type: 'topic', name: 'events' })
   for (const [brokerId, some] of await byOwner(requests, resources, options)) {
     const body = {
@@ -46,17 +46,11 @@ export async function describeConfigs(
       ]),
     )
     for (const { resourceType, resourceName, configs } of answer.results) {
-      found.push({
-        type: resourceTypeOf(resourceType),
-        name: resourceName,
-        configs: configs.map(configEntry),
-      })
+      const type = resourceTypeOf(resourceType)
+      found.set(`${type} ${resourceName}`, { type, name: resourceName, configs: configs.map(configEntry) })
     }
   }
-  return resources.map(({ type, name }) => {
-    const one = found.find((description) => description.type === type && description.name === name)
-    return one ?? { type, name, configs: [] }
-  })
+  return resources.map(({ type, name }) => found.get(`${type} ${name}`) ?? { type, name, configs: [] })
 }
 
 export async function alterConfigs(

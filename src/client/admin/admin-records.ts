@@ -97,10 +97,13 @@ async function deleteAt(
     { topics, timeoutMs },
     { signal, timeoutMs: timeoutMs + ANSWER_GRACE_MS },
   )
+  const results = new Map(
+    response.topics.flatMap(({ name: topic, partitions }) =>
+      partitions.map((one) => [nameOf({ topic, partition: one.partitionIndex }), one] as const),
+    ),
+  )
   return deletions.map((deletion) => {
-    const found = response.topics
-      .find(({ name }) => name === deletion.topic)
-      ?.partitions.find(({ partitionIndex }) => partitionIndex === deletion.partition)
+    const found = results.get(nameOf(deletion))
     if (found === undefined)
       return new ClientError(
         'CLIENT_PROTOCOL_VIOLATED',

@@ -133,7 +133,8 @@ export async function describeReplicas(
       })),
     ),
   )
-  const brokerIds = [...new Set(replicas.map(({ brokerId }) => brokerId))]
+  const byBroker = groupBy(replicas, ({ brokerId }) => brokerId)
+  const brokerIds = [...byBroker.keys()]
   const { clock } = requests.cluster.ports
   const deadlineMs = clock.monotonicMs() + requests.timeoutMs(options)
   if (brokerIds.some((id) => !requests.cluster.nodes.has(id))) await requests.refresh(options)
@@ -141,7 +142,9 @@ export async function describeReplicas(
   const asked = Promise.all(
     brokerIds.map(async (brokerId) => {
       // If a broker is down or has been removed, the values of its replicas stay null.
-      const dirs = await logDirsOf(requests, brokerId, options).catch((): LogDirDescription[] => [])
+      const dirs = await logDirsOf(requests, brokerId, options, byBroker.get(brokerId)).catch(
+        (): LogDirDescription[] => [],
+      )
       for (const { partitions } of dirs)
         for (const one of partitions)
           if (!one.isFuture) told.set(`${brokerId} ${one.topic}-${one.partition}`, one)

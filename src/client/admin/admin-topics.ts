@@ -136,8 +136,9 @@ export async function describeTopics(
   ])
   throwFailures('Cannot describe topics', failures)
   const wanted = names ?? topics.map(({ name }) => name ?? '').sort()
+  const byName = new Map(topics.map((topic) => [topic.name, topic]))
   return wanted.map((name) => {
-    const found = topics.find((topic) => topic.name === name)
+    const found = byName.get(name)
     if (found === undefined)
       throw new ClientError(
         'CLIENT_PROTOCOL_VIOLATED',
