@@ -1,6 +1,15 @@
 /** `millrace group describe`: shows a group's members, their assignments, and the group's lag. */
 import { Command } from 'commander'
-import type { Client, GroupDescription, GroupMember, TopicPartition } from '../../src/index.ts'
+import type {
+  Client,
+  GroupDescription,
+  GroupMember,
+  GroupOffsets,
+  OffsetRange,
+  QueueDescription,
+  TopicPartition,
+} from '../../src/index.ts'
+import { askTogether } from '../ask-together.ts'
 import { addConnectOptions, TELL_TIMEOUT_MS, withClient, type OutputOptions } from '../connect.ts'
 import type { Context } from '../context.ts'
 import { findRanges, getGroup, memberHost, memberName, placeOf } from './group-view.ts'
@@ -26,6 +35,8 @@ interface PartitionRow extends TopicPartition {
   /** The member that the partition is assigned to, or null. */
   readonly owner: GroupMember | null
 }
+
+type Ranges = ReadonlyMap<string, OffsetRange>
 
 interface Described {
   readonly group: GroupDescription
@@ -97,8 +108,11 @@ export function describeCommand(context: Context): Command {
   addOutputOption(command)
   return addConnectOptions(command).action((groupIds: string[], options: OutputOptions) =>
     withClient(context, options, async (client) => {
-      const described: Described[] = []
-      for (const groupId of new Set(groupIds)) described.push(await describe(client, groupId))
+      const described = await askTogether(
+        groupIds,
+        async (ids) => describeAll(client, await client.admin().describeGroups(ids)),
+        async (id) => (await describeAll(client, [await getGroup(client, id)]))[0]!,
+      )
       await printDescriptions(context.out, outputFormat(options.output, context.out), described, {
         toJson,
         columns: COLUMNS,
@@ -109,20 +123,38 @@ export function describeCommand(context: Context): Command {
   )
 }
 
-async function describe(client: Client, groupId: string): Promise<Described> {
-  const group = await getGroup(client, groupId)
-  if (group.kind === 'share') return describeQueue(client, group)
-  const [listed] = await client.admin().listGroupOffsets([groupId])
-  const committed = new Map(listed!.offsets.map((one) => [placeOf(one), one.offset]))
+async function describeAll(client: Client, groups: readonly GroupDescription[]): Promise<Described[]> {
+  const admin = client.admin()
+  const queueIds = groups.filter(({ kind }) => kind === 'share').map(({ groupId }) => groupId)
+  const otherIds = groups.filter(({ kind }) => kind !== 'share').map(({ groupId }) => groupId)
+  const queues = queueIds.length === 0 ? [] : await admin.describeQueues(queueIds)
+  const listed = await admin.listGroupOffsets(otherIds)
+  const places: TopicPartition[] = [
+    ...queues.flatMap(({ partitions }) => partitions),
+    ...listed.flatMap(({ offsets }) => offsets),
+    ...groups.flatMap(({ members }) => members.flatMap(({ assignment }) => assignment ?? [])),
+  ]
+  const ranges = await findRanges(client, places, { timeoutMs: TELL_TIMEOUT_MS })
+  const queuesById = new Map(queues.map((queue) => [queue.groupId, queue]))
+  const offsetsById = new Map(listed.map(({ groupId, offsets }) => [groupId, offsets]))
+  return groups.map((group) =>
+    group.kind === 'share'
+      ? describeQueue(group, queuesById.get(group.groupId)!, ranges)
+      : describe(group, offsetsById.get(group.groupId)!, ranges),
+  )
+}
+
+function describe(group: GroupDescription, offsets: GroupOffsets['offsets'], ranges: Ranges): Described {
+  const { groupId } = group
+  const committed = new Map(offsets.map((one) => [placeOf(one), one.offset]))
   const owners = new Map<string, GroupMember>()
-  const places = new Map<string, TopicPartition>(listed!.offsets.map((one) => [placeOf(one), one]))
+  const places = new Map<string, TopicPartition>(offsets.map((one) => [placeOf(one), one]))
   for (const member of group.members) {
     for (const place of member.assignment ?? []) {
       owners.set(placeOf(place), member)
       places.set(placeOf(place), place)
     }
   }
-  const ranges = await findRanges(client, [...places.values()], { timeoutMs: TELL_TIMEOUT_MS })
   const partitions = Array.from(places, ([name, { topic, partition }]): PartitionRow => {
     const { startOffset = null, endOffset = null } = ranges.get(name) ?? {}
     const committedOffset = committed.get(name) ?? null
@@ -144,10 +176,8 @@ async function describe(client: Client, groupId: string): Promise<Described> {
 }
 
 /** A share group has start offsets instead of committed ones, and its partitions have no single owner. */
-async function describeQueue(client: Client, group: GroupDescription): Promise<Described> {
-  const [queue] = await client.admin().describeQueues([group.groupId])
-  const ranges = await findRanges(client, queue!.partitions, { timeoutMs: TELL_TIMEOUT_MS })
-  const partitions = queue!.partitions.map((one): PartitionRow => {
+function describeQueue(group: GroupDescription, queue: QueueDescription, ranges: Ranges): Described {
+  const partitions = queue.partitions.map((one): PartitionRow => {
     const { topic, partition, startOffset: committedOffset, depth: lag } = one
     const { startOffset = null, endOffset = null } = ranges.get(placeOf(one)) ?? {}
     return {
@@ -161,7 +191,7 @@ async function describeQueue(client: Client, group: GroupDescription): Promise<D
       owner: null,
     }
   })
-  return { group, partitions, totalLag: queue!.depth ?? 0 }
+  return { group, partitions, totalLag: queue.depth ?? 0 }
 }
 
 async function showTable({ out }: Context, { group, partitions, totalLag }: Described): Promise<void> {

@@ -5,8 +5,11 @@ import type {
   GroupDescription,
   GroupMember,
   OffsetRange,
+  TopicDescription,
   TopicPartition,
 } from '../../src/index.ts'
+import { groupBy } from '../../src/base/group-by.ts'
+import { askTogether } from '../ask-together.ts'
 import { CommandError, codeOf } from '../errors.ts'
 import { EXIT } from '../exit-codes.ts'
 import { nearestName } from '../nearest.ts'
@@ -85,9 +88,15 @@ export async function findRanges(
 ): Promise<ReadonlyMap<string, OffsetRange>> {
   const asked: TopicPartition[] = []
   const ranges = new Map<string, OffsetRange>()
-  for (const topic of new Set(partitions.map((one) => one.topic))) {
-    const leaders = await leadersOf(client, topic)
-    for (const { partition } of partitions.filter((one) => one.topic === topic)) {
+  const byTopic = groupBy(partitions, ({ topic }) => topic)
+  const described = await askTogether<TopicDescription | null>(
+    byTopic.keys(),
+    (names) => client.admin().describeTopics(names),
+    (name) => findTopic(client, name),
+  )
+  for (const { name: topic, partitions: existing } of described.filter((one) => one !== null)) {
+    const leaders = new Map(existing.map(({ partition, leader }) => [partition, leader]))
+    for (const partition of new Set(byTopic.get(topic)!.map((one) => one.partition))) {
       const place = { topic, partition }
       if (!leaders.has(partition)) continue
       if (leaders.get(partition) === null)
@@ -99,13 +108,12 @@ export async function findRanges(
   return ranges
 }
 
-/** The leader of each partition. Empty if the topic has been deleted. */
-async function leadersOf(client: Client, topic: string): Promise<ReadonlyMap<number, number | null>> {
+/** Null if the topic has been deleted. */
+async function findTopic(client: Client, topic: string): Promise<TopicDescription | null> {
   try {
-    const [described] = await client.admin().describeTopics([topic])
-    return new Map(described!.partitions.map(({ partition, leader }) => [partition, leader]))
+    return (await client.admin().describeTopics([topic]))[0]!
   } catch (error) {
     if (codeOf(error) !== 'UNKNOWN_TOPIC_OR_PARTITION') throw error
-    return new Map()
+    return null
   }
 }

@@ -1,10 +1,12 @@
 /** The `millrace group` command with its subcommands. `list` and `delete` are implemented here. */
 import { Command, Option } from 'commander'
+import { ClientError } from '../../src/index.ts'
 import type { Client, GroupDescription, GroupListing } from '../../src/index.ts'
 import { printable } from '../terminal/terminal.ts'
 import { requireConfirmation, yesOption } from '../terminal/confirm.ts'
 import { deleteIdleQueue } from '../../src/transfer/queue-commands.ts'
 import { addConnectOptions, withClient, type ConnectOptions, type OutputOptions } from '../connect.ts'
+import { askTogether } from '../ask-together.ts'
 import type { Context } from '../context.ts'
 import { noteGap } from '../listings.ts'
 import { CommandError, describeError, printError } from '../errors.ts'
@@ -100,15 +102,17 @@ async function deleteGroups(
   groupIds: readonly string[],
   options: DeleteOptions,
 ): Promise<void> {
-  const found: GroupDescription[] = []
-  for (const groupId of new Set(groupIds)) {
-    try {
-      found.push(await getGroup(client, groupId))
-    } catch (error) {
-      const isMissing = error instanceof CommandError && error.exitCode === EXIT.notFound
-      if (!isMissing || options.ifExists !== true) throw error
-    }
-  }
+  const described = await askTogether<GroupDescription | null>(
+    groupIds,
+    (ids) => client.admin().describeGroups(ids),
+    (groupId) =>
+      getGroup(client, groupId).catch((error: unknown) => {
+        const isMissing = error instanceof CommandError && error.exitCode === EXIT.notFound
+        if (!isMissing || options.ifExists !== true) throw error
+        return null
+      }),
+  )
+  const found = described.filter((group) => group !== null)
   if (found.length === 0) return
   await requireConfirmation(context, options, {
     action: 'delete groups',
@@ -116,12 +120,13 @@ async function deleteGroups(
     show: () => showGroups(context, client, found),
   })
   const failures: Error[] = []
-  // One request per group, so that a failure is reported for its group and does not prevent the other
-  // deletions.
+  const errors = await deleteConsumerGroups(client, found)
+  // A failure is reported for its group, and does not prevent the other deletions.
   for (const { groupId, kind } of found) {
     try {
       if (kind === 'share') await deleteIdleQueue(client, groupId, false)
-      else await withGroup(client, groupId, () => client.admin().deleteGroups([groupId]))
+      else if (errors.has(groupId))
+        await withGroup(client, groupId, () => Promise.reject(errors.get(groupId)!))
       await context.out.line(`Deleted group ${groupId}`)
     } catch (error) {
       failures.push(error as Error)
@@ -130,6 +135,21 @@ async function deleteGroups(
   const last = failures.pop()
   for (const failure of failures) await printError(context.err, describeError(failure))
   if (last !== undefined) throw last
+}
+
+/** @returns The error of each group that was not deleted. */
+async function deleteConsumerGroups(
+  client: Client,
+  groups: readonly GroupDescription[],
+): Promise<Map<string, Error>> {
+  const ids = groups.filter(({ kind }) => kind !== 'share').map(({ groupId }) => groupId)
+  try {
+    await client.admin().deleteGroups(ids)
+    return new Map()
+  } catch (error) {
+    if (!(error instanceof ClientError) || !error.failures?.length) throw error
+    return new Map(error.failures.map(({ item, error: cause }) => [item, cause]))
+  }
 }
 
 async function showGroups(

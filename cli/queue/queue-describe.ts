@@ -2,6 +2,7 @@
 import { Command } from 'commander'
 import type { GroupMember, QueueActivity, QueueDescription, QueuePartition } from '../../src/index.ts'
 import { addConnectOptions, withClient, type OutputOptions } from '../connect.ts'
+import { askTogether } from '../ask-together.ts'
 import type { Context } from '../context.ts'
 import { shortList } from '../group/group-describe.ts'
 import { memberHost } from '../group/group-view.ts'
@@ -82,8 +83,11 @@ export function describeCommand(context: Context): Command {
   addOutputOption(command)
   return addConnectOptions(command).action((groupIds: string[], options: OutputOptions) =>
     withClient(context, options, async (client) => {
-      const queues: QueueDescription[] = []
-      for (const groupId of new Set(groupIds)) queues.push(await getQueue(client, groupId))
+      const queues = await askTogether(
+        groupIds,
+        (ids) => client.admin().describeQueues(ids),
+        (groupId) => getQueue(client, groupId),
+      )
       const format = outputFormat(options.output, context.out)
       await printDescriptions(context.out, format, queues, {
         toJson: (queue) => queue,

@@ -1,8 +1,11 @@
 /** `millrace topic describe`: partitions with their leaders, replicas and offsets, and the settings that are not default. */
 import { Command } from 'commander'
 import type { Client, ConfigEntry, ReplicaDescription, TopicDescription } from '../../src/index.ts'
+import { groupBy } from '../../src/base/group-by.ts'
+import { askTogether } from '../ask-together.ts'
 import { addConnectOptions, TELL_TIMEOUT_MS, withClient, withTopic, type ConnectOptions } from '../connect.ts'
 import type { Context } from '../context.ts'
+import { placeOf } from '../group/group-view.ts'
 import { counted } from '../terminal/format.ts'
 import {
   addOutputOption,
@@ -111,10 +114,11 @@ export function describeCommand(context: Context): Command {
   addOutputOption(command)
   return addConnectOptions(command).action((topics: string[], options: DescribeOptions) =>
     withClient(context, options, async (client) => {
-      const described: Described[] = []
-      for (const topic of new Set(topics)) {
-        described.push(await withTopic(client, topic, () => describe(client, topic)))
-      }
+      const described = await askTogether(
+        topics,
+        (names) => describe(client, names),
+        async (name) => (await withTopic(client, name, () => describe(client, [name])))[0]!,
+      )
       const format = outputFormat(options.output, context.out)
       if (options.configs === true && format === 'plain')
         await context.err.note('Plain output has no settings; add `-o table` or `-o json` to see them')
@@ -128,25 +132,27 @@ export function describeCommand(context: Context): Command {
   )
 }
 
-async function describe(client: Client, name: string): Promise<Described> {
+async function describe(client: Client, names: readonly string[]): Promise<Described[]> {
   const admin = client.admin()
-  const [topic] = await admin.describeTopics([name])
-  const [{ configs } = { configs: [] }] = await admin.describeConfigs([{ type: 'topic', name }])
-  const led = topic!.partitions.filter(({ leader }) => leader !== null)
-  const asked = led.map(({ partition }) => ({ topic: name, partition }))
+  const topics = await admin.describeTopics(names)
+  const configs = await admin.describeConfigs(names.map((name) => ({ type: 'topic', name })))
+  const asked = topics.flatMap(({ name, partitions }) =>
+    partitions.filter(({ leader }) => leader !== null).map(({ partition }) => ({ topic: name, partition })),
+  )
   const [ranges, lags] = await Promise.all([
     admin.listOffsetRanges(asked, { timeoutMs: TELL_TIMEOUT_MS }),
-    admin.describeReplicas([topic!], { timeoutMs: TELL_TIMEOUT_MS }),
+    admin.describeReplicas(topics, { timeoutMs: TELL_TIMEOUT_MS }),
   ])
-  const partitions = topic!.partitions.map((one) => {
-    const { startOffset = null, endOffset = null } =
-      ranges.find(({ partition }) => partition === one.partition) ?? {}
-    const replicaLags = lags
-      .filter(({ partition }) => partition === one.partition)
-      .map(({ brokerId, lag }) => ({ brokerId, lag }))
-    return { ...one, topic: name, replicaLags, startOffset, endOffset }
+  const [rangesByPlace, lagsByPlace] = [groupBy(ranges, placeOf), groupBy(lags, placeOf)]
+  return topics.map((topic, index) => {
+    const partitions = topic.partitions.map((one) => {
+      const place = placeOf({ topic: topic.name, partition: one.partition })
+      const { startOffset = null, endOffset = null } = rangesByPlace.get(place)?.[0] ?? {}
+      const replicaLags = (lagsByPlace.get(place) ?? []).map(({ brokerId, lag }) => ({ brokerId, lag }))
+      return { ...one, topic: topic.name, replicaLags, startOffset, endOffset }
+    })
+    return { topic, partitions, configs: configs[index]!.configs }
   })
-  return { topic: topic!, partitions, configs }
 }
 
 async function showTable(

@@ -1,6 +1,6 @@
 /** The `millrace topic` command with its subcommands. `create`, `list`, `alter` and `delete` are implemented here. */
 import { Command, Option } from 'commander'
-import type { Client, CreatedTopic, TopicListing } from '../../src/index.ts'
+import type { Client, TopicDescription, CreatedTopic, TopicListing } from '../../src/index.ts'
 import { parsePartitionCount, parseReplicationFactor, parseSetting } from '../arguments.ts'
 import { confirmTopicRetention, describeSize } from '../confirm-retention.ts'
 import { requireConfirmation, yesOption, type ConfirmationOptions } from '../terminal/confirm.ts'
@@ -11,6 +11,7 @@ import {
   withTopic,
   type ConnectOptions,
 } from '../connect.ts'
+import { askTogether } from '../ask-together.ts'
 import type { Context } from '../context.ts'
 import { CommandError, codeOf, describeError, printError } from '../errors.ts'
 import { EXIT } from '../exit-codes.ts'
@@ -265,16 +266,20 @@ async function deleteTopics(
   options: DeleteOptions,
 ): Promise<void> {
   const admin = client.admin()
-  const found: string[] = []
-  for (const topic of new Set(topics)) {
-    try {
-      await admin.describeTopics([topic])
-      found.push(topic)
-    } catch (error) {
-      if (codeOf(error) !== 'UNKNOWN_TOPIC_OR_PARTITION') throw error
-      if (options.ifExists !== true) throw (await findTopicMissing(client, topic)) ?? error
-    }
-  }
+  const described = await askTogether<TopicDescription | null>(
+    topics,
+    (names) => admin.describeTopics(names),
+    async (topic) => {
+      try {
+        return (await admin.describeTopics([topic]))[0]!
+      } catch (error) {
+        if (codeOf(error) !== 'UNKNOWN_TOPIC_OR_PARTITION') throw error
+        if (options.ifExists !== true) throw (await findTopicMissing(client, topic)) ?? error
+        return null
+      }
+    },
+  )
+  const found = described.flatMap((topic) => topic?.name ?? [])
   if (found.length === 0) return
   await requireConfirmation(context, options, {
     action: 'delete topics',
