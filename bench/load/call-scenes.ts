@@ -122,7 +122,9 @@ async function addNamed(s: Stage, settings: JobsSettings, notBefore?: number): P
 /** Runs a worker until `count` jobs have settled. */
 async function work(s: Stage, count: number, handler: () => unknown = () => 1): Promise<void> {
   const stop = new AbortController()
-  const onSettled = (): void => void (--count === 0 && stop.abort())
+  const onSettled = (): void => {
+    if (--count === 0) stop.abort()
+  }
   await s.jobs.run(handler, {
     concurrency: AT_ONCE,
     signal: stop.signal,

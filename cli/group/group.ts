@@ -1,7 +1,6 @@
 /** The `millrace group` command with its subcommands. `list` and `delete` are implemented here. */
 import { Command, Option } from 'commander'
-import { ClientError } from '../../src/index.ts'
-import type { Client, GroupDescription, GroupListing } from '../../src/index.ts'
+import { ClientError, type Client, type GroupDescription, type GroupListing } from '../../src/index.ts'
 import { printable } from '../terminal/terminal.ts'
 import { requireConfirmation, yesOption } from '../terminal/confirm.ts'
 import { deleteIdleQueue } from '../../src/transfer/queue-commands.ts'
@@ -147,7 +146,7 @@ async function deleteConsumerGroups(
     await client.admin().deleteGroups(ids)
     return new Map()
   } catch (error) {
-    if (!(error instanceof ClientError) || !error.failures?.length) throw error
+    if (!(error instanceof ClientError) || error.failures.length === 0) throw error
     return new Map(error.failures.map(({ item, error: cause }) => [item, cause]))
   }
 }
