@@ -19,13 +19,13 @@ export function formatLag(partitions: readonly Lagging[]): string {
   const most = sumOf(partitions.map(({ lag }) => lag))
   const least = sumOf(partitions.map(({ committed, lag }) => (committed === null ? 0 : lag)))
   // Two long numbers would not fit a column.
-  const short = most !== null && most >= 1e6 ? formatCompact : formatCount
+  const short = most !== null && most >= 1000 ? formatCompact : formatCount
   return most === null || least === most ? formatCount(most) : `${short(least!)}–${short(most)}`
 }
 
 export function lagColumn<T>(partitionsOf: (row: T) => readonly Lagging[]): Column<T> {
   const most = numberColumn('Lag', (row: T) => sumOf(partitionsOf(row).map(({ lag }) => lag)))
-  return { ...most, width: 'minmax(128px, 0.7fr)', cell: (row) => formatLag(partitionsOf(row)) }
+  return { ...most, cell: (row) => formatLag(partitionsOf(row)) }
 }
 
 export function partitionKey({ topic, partition }: TopicPartition): string {

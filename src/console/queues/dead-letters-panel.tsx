@@ -95,7 +95,9 @@ function lastPlaces(places: readonly LetterPlace[]): LetterPlace[] {
 
 export function DeadLettersPanel(props: Props): ReactNode {
   const topic = props.queue.settings.deadLetterTopic
-  if (topic) return <Letters {...props} topic={topic} />
+  // The key drops the chosen letters when another topic takes the name.
+  const key = props.topics.find(({ name }) => name === topic)?.topicId
+  if (topic) return <Letters key={key} {...props} topic={topic} />
   return <Panel title="Dead letters">{explainAbsence(topic, null)}</Panel>
 }
 
