@@ -33,6 +33,7 @@ import {
 import { connectWithCertificate } from '../credential-functions.ts'
 import type { Monitor } from '../monitor.ts'
 import { checkRequestLimits, mayHaveTooManyItems } from '../request-limits.ts'
+import { CallWindow, needsPlace } from './call-window.ts'
 import { checkClusterId, findOtherCluster } from './cluster-identity.ts'
 import { checkClusterLevel, mayBeTooOld, needsCurrentCluster, OWN_API_KEY_MIN } from './cluster-level.ts'
 import { isRepeatableDenial } from './denied-requests.ts'
@@ -84,6 +85,8 @@ export interface RequestOptions {
   readonly signal?: AbortSignal | undefined
   /** The highest API version to use, for a request with fields that later versions lack. */
   readonly versionMax?: number
+  /** Whether the request overtakes the calls that wait in the client. See `CallWindow`. @internal */
+  readonly isUrgent?: boolean
   /**
    * Decides whether an authorization error in a response is final. If the function returns true, `request` returns the
    * response to its caller. Otherwise the link may renew the OAuth token and repeat the request once.
@@ -567,6 +570,7 @@ export class ReadyLink {
   readonly #versions: ReadonlyMap<number, VersionRange>
   readonly #ports: ClientPorts
   readonly #config: ClientConfig
+  readonly #calls: CallWindow
   #mayBeTooOld: boolean
   #throttledUntilMs = 0
 
@@ -579,6 +583,7 @@ export class ReadyLink {
     mayBeTooOld: boolean,
   ) {
     this.#mayBeTooOld = mayBeTooOld
+    this.#calls = new CallWindow(ports.clock)
     this.#link = link
     this.channel = channel
     this.#versions = versions
@@ -643,7 +648,11 @@ export class ReadyLink {
     try {
       const { expectedMs, signal } = options
       if (this.serves('ChangeKeys') && mayHaveTooManyItems(api, body)) checkRequestLimits(api, version, body)
-      const response = await this.channel.call(api, version, body, { timeoutMs, expectedMs, signal })
+      const send = (leftMs: number): Promise<ResponseOf<A>> =>
+        this.channel.call(api, version, body, { timeoutMs: leftMs, expectedMs, signal })
+      const response = await (options.isUrgent !== true && needsPlace(api)
+        ? this.#calls.run(`Cannot send ${api} to ${this.#link.address.label}`, timeoutMs, signal, send)
+        : send(timeoutMs))
       this.honourThrottle(response)
       if (
         this.renewToken === null ||

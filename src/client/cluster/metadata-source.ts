@@ -316,7 +316,11 @@ export class MetadataSource {
           each.errorCode !== TOPIC_DENIED ||
           this.#parts.topics.find(each.name ?? '')?.errorCode === TOPIC_DENIED,
       )
-    const response = await link.request('Metadata', { topics, allowAutoTopicCreation }, { isDenialFinal })
+    const response = await link.request(
+      'Metadata',
+      { topics, allowAutoTopicCreation },
+      { isDenialFinal, isUrgent: true },
+    )
     const attempted = `Cannot get metadata from ${link.address.label}`
     if (response.errorCode !== 0) throw brokerError(attempted, response.errorCode)
     if (response.brokers.length === 0) {
