@@ -112,6 +112,11 @@ const RENEWAL_SINCE_VERSION = 2
  */
 const IDLE_WAIT_MS = 500
 /**
+ * At a broker that can be nudged, that wait doubles with each empty response, up to `maxMs` and this share of the lock duration.
+ * The time of the wait must not make a renewal late.
+ */
+const LONG_WAIT = { maxMs: 5000, share: 1 / 6 }
+/**
  * The `maxWaitMs` of a fetch while the worker holds records from this broker. Those records' acknowledgements may have to
  * wait this long, unless the broker ends the fetch for a nudge.
  */
@@ -234,6 +239,9 @@ export class ShareSession {
   #lostAfterMs = Infinity
   /** Whether the last fetch that failed or acquired records took that long, or as long as a lock. The link may just be slow. */
   #wasLate = false
+  #idleWaitMs = IDLE_WAIT_MS
+  /** Whether the plan of the fetch that may be waiting still fits the worker. */
+  #isPlanCurrent: () => boolean = () => true
   #isNudgeScheduled = false
   #isClosing = false
   /** Until when a closing session tries to report what it has received, on the monotonic clock. */
@@ -306,7 +314,7 @@ export class ShareSession {
     this.#host.cluster.ports.clock.endOfTurn(this.#nudge)
   }
 
-  /** Ends the waiting fetch if an acknowledgement is due. */
+  /** Ends the waiting fetch if an acknowledgement is due, or the worker would now send another fetch. */
   readonly #nudge = (): void => {
     const connection = this.#waitingOn
     const nowMs = this.#host.cluster.ports.clock.monotonicMs()
@@ -314,7 +322,7 @@ export class ShareSession {
     if (connection === null || nowMs < this.#acknowledgeNotBeforeMs) return
     const isNew = ([key, { entries }]: [string, Acknowledgements]): boolean =>
       entries.filter(({ type }) => type !== 'renew').length > (this.#sent.get(key)?.entries.length ?? 0)
-    if (![...this.#leases.due(this.#ledKeys, nowMs)].some(isNew)) return
+    if (this.#isPlanCurrent() && ![...this.#leases.due(this.#ledKeys, nowMs)].some(isNew)) return
     this.#sendEmpty(connection)
   }
 
@@ -436,7 +444,7 @@ export class ShareSession {
     }
     // A fetch that expects records does not wait, so that a worker with a backlog sends no nudges.
     const expectsRecords = this.#yields && this.#isProductive && this.#expectedAtMs === 0
-    const waitMs = pollMs !== null || expectsRecords ? 0 : isBusy ? BUSY_WAIT_MS : IDLE_WAIT_MS
+    const waitMs = pollMs !== null || expectsRecords ? 0 : isBusy ? BUSY_WAIT_MS : this.#idleWaitMs
     let settlingCount = 0
     for (const { entries } of due.values()) settlingCount += entries.length
     const hasRecords = isOnlySession || nowMs >= this.#expectedAtMs || (pollMs !== null && settlingCount > 0)
@@ -525,6 +533,14 @@ export class ShareSession {
     this.#registered = assigned
     this.#sent = due
     if (this.#yields && maxWaitMs > 0) this.#waitingOn = connection
+    const [demand, hasOneBroker] = [this.#host.demand(), this.#host.hasOneBroker()]
+    this.#isPlanCurrent = () =>
+      maxWaitMs <= IDLE_WAIT_MS ||
+      (!this.#isClosing &&
+        this.#host.hasOneBroker() === hasOneBroker &&
+        (maxRecords === 0 || this.#host.demand() === demand) &&
+        this.#assigned.size === assigned.size &&
+        [...assigned.keys()].every((key) => this.#assigned.has(key)))
     const timeoutMs = Math.min(cluster.config.requestTimeoutMs, this.#wasLate ? Infinity : this.#lostAfterMs)
     const response = await connection.request(
       'ShareFetch',
@@ -595,6 +611,12 @@ export class ShareSession {
       for (const { firstOffset, lastOffset } of acquiredRecords) acquiredCount += lastOffset - firstOffset + 1
     slots.noteSides(this, response.readySides, response.dueCount, acquiredCount - response.dueCount)
     this.#isProductive = acquiredCount > 0
+    const longWaitMs = Math.min(
+      LONG_WAIT.maxMs,
+      Math.floor(response.acquisitionLockTimeoutMs * LONG_WAIT.share),
+    )
+    const isIdle = this.#yields && !this.#isProductive && failure === null && tookMs >= IDLE_WAIT_MS
+    this.#idleWaitMs = Math.max(IDLE_WAIT_MS, isIdle ? Math.min(2 * this.#idleWaitMs, longWaitMs) : 0)
     if (this.#isProductive) this.#wasLate = isLate || tookMs >= this.#lostAfterMs
     this.#hasBacklog = this.#isProductive && acquiredCount >= maxRecords
     this.#hasProbes = response.backlog >= 0
