@@ -159,7 +159,7 @@ export function jobCommand(context: Context): Command {
 
 async function findLetter(
   client: Client,
-  { queue, job, outcome, record, place }: Row,
+  { queue, job, outcome, outcomeOffset, record, place }: Row,
 ): Promise<DeadLetter | null> {
   const {
     groupId,
@@ -169,7 +169,9 @@ async function findLetter(
     return null
   const signal = AbortSignal.timeout(LETTER_SEARCH_MS)
   // A missing, forbidden or slow dead-letter topic must not hide the rest of the job.
-  const letter = await findDeadLetter(client, { groupId, topic }, place, { signal }).catch(() => null)
+  const letter = await findDeadLetter(client, { groupId, topic }, place, { signal }, outcomeOffset).catch(
+    () => null,
+  )
   // In a recreated topic, an old dead letter may name the position of another job.
   const isOther = letter?.value && record?.value && Buffer.compare(letter.value, record.value) !== 0
   return isOther === true ? null : letter

@@ -2,6 +2,7 @@
 import { DEFAULT_PRIORITY } from '../queue-model/queue-topics.ts'
 import type { Client, Job, JobStatus, QueueDescription } from '../client.ts'
 import { Admin } from '../client/admin/admin.ts'
+import { readRecordAt } from '../client/admin/records-at.ts'
 import { show } from '../client/check-options.ts'
 import { ClientError } from '../client/client-error.ts'
 import { cancelNamedJob, getJob, type NamedCall } from '../client/jobs/named-jobs.ts'
@@ -9,7 +10,6 @@ import { nameBytesOf } from '../client/producer/job-options.ts'
 import { JOB_PREVIEW_BYTES } from '../protocol/messages/queue-jobs.ts'
 import { isValidName } from '../records/job-names.ts'
 import { priorityOf, type ReadOptions } from './job-text.ts'
-import { readRecords } from './read-records.ts'
 
 /** A job as a list shows it, which may have ended. */
 export type JobRow = Omit<Job, 'state' | 'memberId' | 'valueBytes'> &
@@ -45,9 +45,8 @@ export async function listNamedJobs(
   })
   const rows: JobRow[] = []
   for (const job of jobs) {
-    let value: Uint8Array | null = null
-    for await (const record of readRecords(client, [job], options))
-      value = record.value?.slice(0, JOB_PREVIEW_BYTES) ?? null
+    const record = await readRecordAt(Admin.requestsOf(client.admin()), job, options)
+    const value = record?.value?.slice(0, JOB_PREVIEW_BYTES) ?? null
     rows.push({ ...job, dueMs: job.dueMs ?? null, key, value })
   }
   return rows

@@ -6,6 +6,7 @@ import type { Client, ConsumerRecord, GroupMember, Job, QueueDescription, QueueO
 import { readJobsFrom } from '../client/admin/admin-jobs.ts'
 import { Admin } from '../client/admin/admin.ts'
 import type { AdminRequests } from '../client/admin/admin-requests.ts'
+import { readRecordAt } from '../client/admin/records-at.ts'
 import { ClientError } from '../client/client-error.ts'
 import { attemptsOf } from '../client/jobs/job-attempts.ts'
 import { findOutcome, isSameJob } from '../client/jobs/job-lookups.ts'
@@ -15,7 +16,6 @@ import { JOB_NAME_HEADER } from '../records/job-names.ts'
 import { outcomeKey, type JobIdentity } from '../records/job-outcomes.ts'
 import { DEDUPLICATION_ID_HEADER } from '../records/record-ids.ts'
 import { findHeader, placeText, priorityOf, type ReadOptions } from './job-text.ts'
-import { readRecords } from './read-records.ts'
 
 export interface JobDetails {
   readonly queue: QueueDescription
@@ -39,11 +39,13 @@ export interface JobDetails {
   readonly progress: unknown
   /** How the job ended, if the queue has stored its outcome. */
   readonly outcome: Exclude<JobOutcome, { state: 'running' }> | null
+  /** The offset of that outcome in the outcome topic, or -1. */
+  readonly outcomeOffset: number
   /** What keeps the job from running. Each entry completes the phrase "Waits for …". */
   readonly waitsFor: readonly string[]
 }
 
-const NO_REPORTS = { progress: undefined, outcome: null }
+const NO_REPORTS = { progress: undefined, outcome: null, outcomeOffset: -1 }
 
 /**
  * @param known - The job's record from an earlier call, which saves reading it again.
@@ -72,9 +74,7 @@ export async function inspectJob(
     .listOffsetRanges([{ topic, partition }], { ...options, isolation: queue.settings.isolation })
   const [first] = await readJobsFrom(requests, groupId, place, 1, options)
   const listed = first?.offset === offset ? first : null
-  let record = known
-  if (record === null && offset >= (range?.startOffset ?? 0))
-    for await (const found of readRecords(client, [place], options)) record = found
+  const record = known ?? (await readRecordAt(requests, place, options))
   const isUnstable = listed === null && offset >= (range?.endOffset ?? Infinity)
   const job = listed ?? (isUnstable && record !== null ? unlistedJob(record) : null)
   const timestamp = (job ?? record ?? named)?.timestamp
@@ -101,6 +101,7 @@ export async function inspectJob(
     stack: listed?.stack,
     progress: reports.progress,
     outcome: job === null ? reports.outcome : null,
+    outcomeOffset: job === null && reports.outcome !== null ? reports.outcomeOffset : -1,
     waitsFor: isUnstable
       ? ['the end of an open transaction in its partition']
       : job === null
@@ -132,14 +133,15 @@ async function findReports(
   groupId: string,
   job: JobIdentity,
   options: ReadOptions,
-): Promise<Pick<JobDetails, 'progress' | 'outcome'>> {
+): Promise<Pick<JobDetails, 'progress' | 'outcome' | 'outcomeOffset'>> {
   const lookup = { requests, attempted: `Cannot read the progress of job ${placeText(job)}`, options }
   try {
-    const { outcome, progress } = await findOutcome(lookup, groupId, {
+    const { outcome, outcomeOffset, progress } = await findOutcome(lookup, groupId, {
       key: outcomeKey(job),
       sinceMs: job.timestamp,
     })
     return {
+      outcomeOffset,
       progress: progress !== null && isSameJob(progress, job) ? progress.progress : undefined,
       outcome: outcome !== null && outcome.state !== 'running' && isSameJob(outcome, job) ? outcome : null,
     }

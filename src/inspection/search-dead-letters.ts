@@ -7,6 +7,9 @@ import { minOf } from '../base/arrays.ts'
 import type { Client, DeadLetter, DeadLetterOptions, QueueOffset } from '../client.ts'
 import { Admin } from '../client/admin/admin.ts'
 import { pendingRanges } from '../client/admin/dead-letter-ranges.ts'
+import { readRecordAt } from '../client/admin/records-at.ts'
+import { outcomeTopic } from '../queue-model/queue-topics.ts'
+import { OUTCOME_PARTITION } from '../records/job-outcomes.ts'
 import { DEDUPLICATION_ID_HEADER } from '../records/record-ids.ts'
 import { containsText, findHeader, placeText, type ReadOptions } from './job-text.ts'
 import type { Found } from './search-jobs.ts'
@@ -62,6 +65,8 @@ export interface ErrorCount {
  */
 const STEP_BYTES = 16 * 2 ** 20
 const STEP_LETTERS = { first: 101, max: 2000 }
+/** How long after its outcome a dead letter is normally written, at most, in ms. */
+const COPY_MS = 60_000
 /** The most distinct errors to count. A limit is needed because errors that contain an ID are all different. */
 const ERRORS_MAX = 1000
 
@@ -147,10 +152,50 @@ export async function findDeadLetter(
   queue: { readonly groupId: string; readonly topic: string },
   origin: QueueOffset,
   options: ReadOptions,
+  outcomeOffset = -1,
 ): Promise<DeadLetter | null> {
+  const near =
+    outcomeOffset < 0 ? null : await findAfterOutcome(client, queue, origin, outcomeOffset, options)
+  if (near !== null) return near
   const search = { ...options, text: '', origin, limit: 1 }
   for await (const { rows } of searchNewestDeadLetters(client, queue, search, []))
     if (rows.length > 0) return rows[0]!
+  return null
+}
+
+/** A leader writes a job's dead letter just after its outcome, so this reads only from the outcome's time on. */
+async function findAfterOutcome(
+  client: Client,
+  { groupId, topic }: { readonly groupId: string; readonly topic: string },
+  origin: QueueOffset,
+  offset: number,
+  options: ReadOptions,
+): Promise<DeadLetter | null> {
+  const admin = client.admin()
+  const requests = Admin.requestsOf(admin)
+  const place = { topic: outcomeTopic(groupId), partition: OUTCOME_PARTITION, offset }
+  const at = (await readRecordAt(requests, place, options))?.timestamp
+  if (at === undefined) return null
+  const ranges = await pendingRanges(requests, groupId, topic, options)
+  const starts = await admin.listOffsets(
+    ranges.map(({ partition }) => ({ topic, partition, at: { timestamp: at } })),
+    options,
+  )
+  const lines = ranges.map(({ partition, endOffset }, index) => ({
+    after: { partition, offset: (starts[index]!.offset ?? endOffset) - 1 },
+    endOffset,
+    count: STEP_LETTERS.first,
+  }))
+  // The partitions take turns, because only one has the letter.
+  for (const { after, endOffset, count } of lines) {
+    if (after.offset + 1 >= endOffset) continue
+    const last = { ...after, offset: Math.min(after.offset + count, endOffset - 1) }
+    const letters = await admin.listDeadLetters(groupId, { ...options, after, upTo: [last], limit: count })
+    const letter = letters.find((one) => placeText(one.origin) === placeText(origin))
+    if (letter !== undefined) return detached(letter)
+    if ((letters.at(-1)?.timestamp ?? at) < at + COPY_MS)
+      lines.push({ after: last, endOffset, count: nextStepCount(letters) })
+  }
   return null
 }
 

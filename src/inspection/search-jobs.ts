@@ -3,9 +3,10 @@
  * filters them on the client.
  */
 import type { Client, Job, JobState, QueueOffset } from '../client.ts'
+import { Admin } from '../client/admin/admin.ts'
+import { readRecordsAt } from '../client/admin/records-at.ts'
 import { JOB_PREVIEW_BYTES } from '../protocol/messages/queue-jobs.ts'
 import { containsText, placeText, type ReadOptions } from './job-text.ts'
-import { readRecords } from './read-records.ts'
 
 /** The progress of a search after it has read another batch of jobs or dead letters. */
 export interface Found<Row, Place> {
@@ -62,7 +63,8 @@ async function selectJobs(client: Client, jobs: readonly Job[], search: JobSearc
     if (await containsText(client, text, [key, id, value, error], search)) found.add(placeText(job))
     else if (valueBytes > (value?.length ?? 0) || key?.length === JOB_PREVIEW_BYTES) truncated.push(job)
   }
-  for await (const record of readRecords(client, truncated, search))
+  const options = { signal: search.signal, timeoutMs: search.timeoutMs }
+  for await (const record of readRecordsAt(Admin.requestsOf(client.admin()), truncated, options))
     if (await containsText(client, text, [record.key, record.value], search)) found.add(placeText(record))
   return jobs.filter((job) => found.has(placeText(job)))
 }

@@ -34,6 +34,7 @@ import {
   type PendingRange,
   type Progress,
 } from './dead-letter-ranges.ts'
+import { readRecordAt } from './records-at.ts'
 import { RedriveSender, type RedrivenRecord } from './redrive-sender.ts'
 import { redriveMark } from '../../records/redrive-mark.ts'
 import { describeFeatures } from './admin-features.ts'
@@ -41,6 +42,8 @@ import { RedriveLock } from './redrive-lock.ts'
 
 const COPY_CONFIG = 'errors.deadletterqueue.copy.record.enable'
 const LISTED_BY_DEFAULT = 100
+/** A call for few dead letters makes small fetches. From `max` on, it uses a consumer's default. */
+const FETCH_BYTES = { min: 65_536, perLetter: 2048, max: 2 ** 21 }
 /** A broker that supports this level of `millrace.version` honours the mark of a redrive, also before the level is finalized. */
 const MARK_LEVEL = 10
 const VERSION_TIMEOUT_MS = 2000
@@ -317,7 +320,8 @@ async function* pages(
     const endOffset = sorted.at(-1)! + 1
     const isSelected = ({ offset }: ConsumerRecord): boolean =>
       offset < endOffset && !handled.has(offset) && wanted?.has(offset) !== false
-    for await (const batch of read(requests, { topic, partition, offset: sorted[0]! }, options)) {
+    const count = Math.min(endOffset - sorted[0]!, wanted === null ? remaining : Infinity)
+    for await (const batch of read(requests, { topic, partition, offset: sorted[0]! }, count, options)) {
       const letters = batch.records
         .flatMap((record) => (isSelected(record) ? (deadLetterOf(record, groupId) ?? []) : []))
         .slice(0, remaining)
@@ -375,16 +379,22 @@ function notPending(partition: number, offset: number): ClientError {
   return new ClientError('OFFSET_OUT_OF_RANGE', message, { partition, offset })
 }
 
-/** Reads a partition to its end. Each batch must arrive within the call's timeout. */
-export async function* read(
+/** Reads a partition to its end. Each batch must arrive within the call's timeout. @param count - About how many records are needed. */
+async function* read(
   requests: AdminRequests,
   { topic, partition, offset }: QueueOffset,
+  count: number,
   options: AdminOptions,
 ): AsyncGenerator<ConsumerBatch> {
   const { cluster } = requests
+  const partitionBytesMax = Math.max(FETCH_BYTES.min, count * FETCH_BYTES.perLetter)
   // An open transaction in the topic must not hide the dead letters behind it.
   const reading = { isolation: 'read_uncommitted', untilEnd: true, onOutOfRange: 'beginning' } as const
-  const consumer = new Consumer(cluster, reading, () => undefined)
+  const consumer = new Consumer(
+    cluster,
+    { ...reading, ...(partitionBytesMax < FETCH_BYTES.max && { partitionBytesMax }) },
+    () => undefined,
+  )
   try {
     consumer.assign([{ topic, partition, from: offset }])
     const batches = consumer.batches({ signal: options.signal })
@@ -409,8 +419,7 @@ async function findRecord(
   options: AdminOptions,
 ): Promise<ConsumerRecord | null> {
   try {
-    for await (const { records } of read(requests, at, options))
-      return records.find(({ offset }) => offset === at.offset) ?? null
+    return await readRecordAt(requests, at, options)
   } catch (error) {
     if (!(error instanceof ClientError) || error.code !== 'UNKNOWN_TOPIC_OR_PARTITION') throw error
   }

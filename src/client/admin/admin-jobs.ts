@@ -10,6 +10,7 @@ import {
 } from '../../protocol/messages/queue-jobs.ts'
 import { checkList, checkOptions, checkPartitions, flag, INT64_MAX, oneOf } from '../check-options.ts'
 import { brokerError, ClientError } from '../client-error.ts'
+import { isRetriable } from '../cluster/group-coordinator.ts'
 import type { TopicPartition } from '../cluster/topic-info.ts'
 import { dueMsOf } from '../producer/job-options.ts'
 import { listOffsets } from './admin-records.ts'
@@ -212,13 +213,55 @@ async function cancelSelection(call: Call, names: JobSelection['states'], tally:
   }
 }
 
-/** Cancels jobs in one partition. Each retry repeats the whole request, because its ID refers to the jobs by their positions. */
+/**
+ * Like `cancelJob` for each of up to `CHANGED_JOBS_MAX` offsets of one partition, in one request. Of equal offsets, the first
+ * gets the result.
+ */
+export async function cancelEach(
+  requests: AdminRequests,
+  groupId: string,
+  location: TopicPartition,
+  offsets: readonly number[],
+  options: AdminOptions,
+): Promise<(boolean | ClientError)[]> {
+  const call = { requests, groupId, attempted: `Cannot cancel a job of queue '${groupId}'`, options }
+  const results = await requestCancel(call, location, [...new Set(offsets)], null)
+  return offsets.map((offset) => {
+    const result = results.get(offset)!
+    if (result === true) results.set(offset, false)
+    return result
+  })
+}
+
 async function cancelOffsets(
-  { requests, groupId, attempted, options }: Call,
+  call: Call,
   { topic, partition }: TopicPartition,
   offsets: readonly number[],
   tally: Tally,
 ): Promise<void> {
+  for (const [offset, result] of await requestCancel(
+    call,
+    { topic, partition },
+    offsets,
+    tally.cancelledCount,
+  ))
+    if (result === true) tally.cancelledCount++
+    else tally[result === false ? 'missing' : 'started'].push({ topic, partition, offset })
+}
+
+/**
+ * Cancels jobs in one partition. Each retry repeats the whole request, because its ID refers to the jobs by their positions.
+ *
+ * @param earlierCount - How many jobs the call has cancelled before, for the message of a failure. Null if each job has its own
+ *   caller, who then gets a failure that no retry can fix as the job's result.
+ * @returns For each offset: true if it was cancelled, false if it had ended, or else why not.
+ */
+async function requestCancel(
+  { requests, groupId, attempted, options }: Call,
+  { topic, partition }: TopicPartition,
+  offsets: readonly number[],
+  earlierCount: number | null,
+): Promise<Map<number, boolean | ClientError>> {
   const request = {
     groupId,
     topicName: topic,
@@ -228,27 +271,27 @@ async function cancelOffsets(
     offsets,
     requestId: newRequestId(requests),
   }
-  const cancelled = new Set<number>()
-  const others = new Map<number, 'missing' | 'started'>()
+  const results = new Map<number, boolean | ClientError>()
   await callLeader(requests, { topic, partition }, attempted, options, async (link, timeoutMs) => {
     const response = await link.request('ChangeJobs', request, { signal: options.signal, timeoutMs })
     let failure: { errorCode: number; errorMessage: string | null } | undefined
     for (const [index, offset] of offsets.entries()) {
       const result = response.results[index] ?? response
-      if (result.errorCode === 0) cancelled.add(offset)
-      else if (cancelled.has(offset) || others.has(offset)) continue
-      else if (result.errorCode === errorCode('OFFSET_OUT_OF_RANGE')) others.set(offset, 'missing')
-      else if (result.errorCode === errorCode('INVALID_RECORD_STATE')) others.set(offset, 'started')
+      const { errorCode: code, errorMessage } = result
+      if (code === 0) results.set(offset, true)
+      else if (results.has(offset)) continue
+      else if (code === errorCode('OFFSET_OUT_OF_RANGE')) results.set(offset, false)
+      else if (code === errorCode('INVALID_RECORD_STATE') || (earlierCount === null && !isRetriable(code)))
+        results.set(offset, brokerError(attempted, code, errorMessage, { topic, partition }))
       else failure ??= result
     }
     if (failure === undefined) return
-    const count = tally.cancelledCount + cancelled.size
+    const count =
+      earlierCount === null ? 0 : earlierCount + [...results.values()].filter((one) => one === true).length
     const context = count === 0 ? attempted : `${attempted} after cancelling ${count}`
     throw brokerError(context, failure.errorCode, failure.errorMessage, { topic, partition })
   })
-  tally.cancelledCount += cancelled.size
-  for (const [offset, kind] of others)
-    if (!cancelled.has(offset)) tally[kind].push({ topic, partition, offset })
+  return new Map(offsets.map((offset) => [offset, results.get(offset)!]))
 }
 
 /** An ID with which a retry finds out what a request has cancelled, if the response was lost. */
@@ -258,10 +301,12 @@ function newRequestId({ cluster }: AdminRequests): number {
 }
 
 async function partitionsOf({ requests, attempted, groupId, options }: Call): Promise<QueuePartition[]> {
-  const [partitions] = await forEachGroup(requests, attempted, [groupId], options, async (coordinator) => {
-    // Describe the group first, because only that request fails if the queue does not exist.
-    await describeShareGroup(requests, coordinator, options)
-    return describePartitions(requests, coordinator, options)
+  const [partitions] = await forEachGroup(requests, attempted, [groupId], options, async () => {
+    const coordinator = requests.readerOf(groupId)
+    const described = await describePartitions(requests, coordinator, options, 'places')
+    // Only that request fails if the queue does not exist.
+    if (described.length === 0) await describeShareGroup(requests, coordinator, options)
+    return described
   })
   return partitions!
 }

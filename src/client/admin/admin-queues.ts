@@ -7,6 +7,7 @@ import { checkOptions, checkPartitions, checkTopics, INT64_MAX } from '../check-
 import { brokerError, ClientError, throwFailures } from '../client-error.ts'
 import { wholeNumber } from '../client-options.ts'
 import type { GroupCoordinator } from '../cluster/group-coordinator.ts'
+import { QUEUE_CONFIGS } from '../../queue-model/queue-configs.ts'
 import { groupConfigsOf, settingsOf, type QueueSettings } from '../queue-settings.ts'
 import { countOrNull, failuresOf } from './admin-answers.ts'
 import { groupBy } from '../../base/group-by.ts'
@@ -73,7 +74,6 @@ export async function describeQueue(
   requests: AdminRequests,
   coordinator: GroupCoordinator,
   options: AdminOptions,
-  waitsForCounts = false,
 ): Promise<QueueDescription> {
   const {
     groupId,
@@ -81,13 +81,34 @@ export async function describeQueue(
     members,
     coordinator: nodeId,
   } = await describeShareGroup(requests, coordinator, options)
+  const counted = await countQueue(requests, coordinator, options, false)
+  return Object.assign({ groupId, state, coordinator: nodeId }, counted, { members })
+}
+
+/** What the counts depend on. */
+const COUNTED_SETTINGS = ['from', 'isolation', 'delays', 'priorities', 'deadLetterTopic'] as const
+
+/** Of the settings, it has only `COUNTED_SETTINGS` if it has waited for the counts. */
+export type CountedQueue = Omit<QueueDescription, 'state' | 'coordinator' | 'members'>
+
+export async function countQueue(
+  requests: AdminRequests,
+  coordinator: GroupCoordinator,
+  options: AdminOptions,
+  waitsForCounts: boolean,
+): Promise<CountedQueue> {
+  const { groupId } = coordinator
   const [described, settings] = await Promise.all([
-    describePartitions(requests, coordinator, options, waitsForCounts),
-    describeSettings(requests, groupId, options).catch((error: unknown): Partial<QueueSettings> => {
-      if (error instanceof ClientError && error.code === 'GROUP_AUTHORIZATION_FAILED') return {}
-      throw error
-    }),
+    describePartitions(requests, coordinator, options, waitsForCounts ? 'counts' : 'activity'),
+    describeSettings(requests, groupId, options, waitsForCounts ? COUNTED_SETTINGS : undefined).catch(
+      (error: unknown): Partial<QueueSettings> => {
+        if (error instanceof ClientError && error.code === 'GROUP_AUTHORIZATION_FAILED') return {}
+        throw error
+      },
+    ),
   ])
+  // Only that request fails if the queue does not exist.
+  if (waitsForCounts && described.length === 0) await describeShareGroup(requests, coordinator, options)
   const partitions = await withUnstartedDepths(requests, described, settings, options)
   const sum = (name: keyof QueueCounts | keyof JobCounts): number | null => {
     const known = partitions.flatMap((partition) => partition[name] ?? [])
@@ -96,8 +117,6 @@ export async function describeQueue(
   const isKnown = (name: keyof QueueCounts): boolean => partitions.every((one) => one[name] !== null)
   return {
     groupId,
-    state,
-    coordinator: nodeId,
     // A sum over some partitions must not pass for an empty queue.
     depth: isKnown('depth') || sum('depth') !== 0 ? sum('depth') : null,
     inFlight: sum('inFlight'),
@@ -115,7 +134,6 @@ export async function describeQueue(
     ),
     settings,
     partitions,
-    members,
   }
 }
 
@@ -145,8 +163,13 @@ export async function describeSettings(
   requests: AdminRequests,
   groupId: string,
   options: AdminOptions,
+  names?: readonly (keyof QueueSettings)[],
 ): Promise<Partial<QueueSettings>> {
-  const [described] = await describeConfigs(requests, [{ type: 'group', name: groupId }], options)
+  const keys = names?.map((name) => QUEUE_CONFIGS[name])
+  const [described] = await describeConfigs(requests, [{ type: 'group', name: groupId }], {
+    ...options,
+    keys,
+  })
   return settingsOf(described!.configs)
 }
 
@@ -154,16 +177,16 @@ export async function describePartitions(
   requests: AdminRequests,
   coordinator: GroupCoordinator,
   options: AdminOptions,
-  waitsForCounts = false,
+  needs: 'activity' | 'counts' | 'places' = 'activity',
 ): Promise<QueuePartition[]> {
   const isCounted = ({ startOffset, lag, acquiredCount, exactDelayedCount }: WirePartition): boolean =>
     exactDelayedCount !== NO_COUNT.unknown && (lag >= 0 || startOffset < 0 || acquiredCount < 0)
   const { topics } = await describeOffsets(
     requests,
     coordinator,
-    { topics: null, omitsActivity: waitsForCounts },
+    { topics: null, omitsActivity: needs !== 'activity' },
     options,
-    (group) => !waitsForCounts || group.topics.every(({ partitions }) => partitions.every(isCounted)),
+    (group) => needs !== 'counts' || group.topics.every(({ partitions }) => partitions.every(isCounted)),
   )
   return topics
     .flatMap(({ topicName, partitions }) => partitions.map((one) => partitionOf(topicName, one)))

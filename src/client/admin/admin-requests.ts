@@ -12,6 +12,7 @@ import { RETRY, retry, type RetryPolicy } from '../retry.ts'
 import type { BrokerLink, ReadyLink } from '../cluster/broker-link.ts'
 import { ClientError } from '../client-error.ts'
 import type { Cluster } from '../cluster/cluster.ts'
+import { GroupCoordinator } from '../cluster/group-coordinator.ts'
 import { awaitPartitions, tryRefresh } from '../cluster/stale-metadata.ts'
 import type { TopicPartition } from '../cluster/topic-info.ts'
 
@@ -26,8 +27,14 @@ const UNSENT: ReadonlySet<string> = new Set(['CLIENT_CANNOT_CONNECT'])
 /** The errors for which no response arrived. A read-only request may then be retried at another broker. */
 const UNANSWERED: ReadonlySet<string> = new Set(['CLIENT_CANNOT_CONNECT', 'CLIENT_DISCONNECTED'])
 
+/** How long reads share the lookup of a coordinator, in ms. It is short, because a call would wait for one that has died since. */
+const LOOKUP_MS = 1000
+
 export class AdminRequests {
   readonly cluster: Cluster
+  readonly #readers = new Map<string, GroupCoordinator>()
+  /** On the monotonic clock. */
+  #readersUntilMs = -Infinity
 
   constructor(cluster: Cluster) {
     this.cluster = cluster
@@ -81,6 +88,18 @@ export class AdminRequests {
         timeoutMs: leftMs,
       }),
     )
+  }
+
+  /** A group's coordinator for a read that is retried. */
+  readerOf(groupId: string): GroupCoordinator {
+    const nowMs = this.cluster.ports.clock.monotonicMs()
+    if (nowMs >= this.#readersUntilMs) {
+      this.#readers.clear()
+      this.#readersUntilMs = nowMs + LOOKUP_MS
+    }
+    const coordinator = this.#readers.get(groupId) ?? new GroupCoordinator(this.cluster, groupId)
+    this.#readers.set(groupId, coordinator)
+    return coordinator
   }
 
   /** Loads the metadata of these topics, so that their leaders can be found. */

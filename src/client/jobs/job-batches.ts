@@ -29,6 +29,13 @@ export class JobBatches<Item, Result> {
   /** The unsent calls, oldest first. A key has an entry while its request is scheduled or in flight. */
   readonly #lines = new WeakMap<AdminRequests, Map<string, Waiter<Item, Result>[]>>()
 
+  readonly #countMax: number
+
+  /** @param countMax - The most calls in one request. */
+  constructor(countMax = FOUND_NAMES_MAX) {
+    this.#countMax = countMax
+  }
+
   /** @param key - Calls with the same key and timeout share a request, so their `send` must be interchangeable. */
   add(call: Lookup, key: string, item: Item, send: Send<Item, Result>): Promise<Result> {
     const { requests, attempted, options } = call
@@ -39,7 +46,7 @@ export class JobBatches<Item, Result> {
     const line = lines.get(lineKey) ?? []
     if (!lines.has(lineKey)) {
       this.#lines.set(requests, lines.set(lineKey, line))
-      clock.endOfTurn(() => void drain(line, send, () => lines.delete(lineKey)))
+      clock.endOfTurn(() => void drain(line, this.#countMax, send, () => lines.delete(lineKey)))
     }
     const deadlineMs = clock.monotonicMs() + timeoutMs
     const result = new Promise<Result>((resolve, reject) => {
@@ -52,11 +59,12 @@ export class JobBatches<Item, Result> {
 /** Sends one request at a time until the line is empty. Never rejects. */
 async function drain<Item, Result>(
   line: Waiter<Item, Result>[],
+  countMax: number,
   send: Send<Item, Result>,
   onEmpty: () => void,
 ): Promise<void> {
   while (line.length > 0) {
-    const batch = line.splice(0, FOUND_NAMES_MAX).filter(({ call }) => call.options.signal?.aborted !== true)
+    const batch = line.splice(0, countMax).filter(({ call }) => call.options.signal?.aborted !== true)
     if (batch.length === 0) continue
     const { call, deadlineMs } = batch[0]!
     const { requests, attempted } = call

@@ -2,10 +2,11 @@
 import { groupBy } from '../../base/group-by.ts'
 import { JOB_STATES, NO_JOB } from '../../protocol/messages/queue-jobs.ts'
 import { isOlderJob, outcomeKey, type StoredOutcome } from '../../records/job-outcomes.ts'
-import { cancelJob, cancelJobs, moveJob } from '../admin/admin-jobs.ts'
+import { cancelEach, cancelJob, cancelJobs, moveJob } from '../admin/admin-jobs.ts'
 import type { JobState } from '../admin/admin-queue-types.ts'
 import { brokerError, ClientError } from '../client-error.ts'
 import { errorCode } from '../../protocol/errors.ts'
+import { orThrow } from '../cluster/leader-calls.ts'
 import type { TopicPartition } from '../cluster/topic-info.ts'
 import { keyPartitioner } from '../producer/partitioner.ts'
 import { JobBatches } from './job-batches.ts'
@@ -15,6 +16,8 @@ import { outcomeStreamOf, topicOfPriority, type QueueLayout } from './queue-layo
 
 /** The maximum attempts to cancel. A retry is needed only if the job is replaced between the lookup and the cancellation. */
 const CANCEL_ATTEMPTS_MAX = 100
+/** The most calls of `cancel` in one request. A new leader knows 128 IDs of requests, and a request takes at most one for each job. */
+const CANCELS_AT_ONCE = 128
 
 export interface NamedCall extends Lookup {
   readonly layout: QueueLayout
@@ -27,10 +30,13 @@ export interface NamedCall extends Lookup {
 
 export interface PlacedJob extends TopicPartition {
   readonly job: FoundJob
+  /** Whether the leader tells a repeated ChangeJobs what it has cancelled. Those of 0.8.0 do not. */
+  readonly recallsChanges: boolean
 }
 
 const byName = new JobBatches<JobQuery, PlacedJob>()
 const byOffset = new JobBatches<JobQuery, FoundJob>()
+const cancelCalls = new JobBatches<number, boolean | ClientError>(CANCELS_AT_ONCE)
 const cancellations = new JobBatches<number, null>()
 
 export async function getJob<R>(call: NamedCall): Promise<JobStatus<R> | null> {
@@ -45,9 +51,8 @@ async function readStatus<R>(call: NamedCall): Promise<JobStatus<R> | null> {
   // Query the partition's leader before the outcome topic. The leader finds no job only once the last outcome is written, so this order misses no job.
   const { topic, partition, job } = await findByName(call, { awaitsOutcomes: layout.hasOutcomes })
   const key = outcomeKey({ topic, partition, name, offset: NO_JOB, timestamp: 0 })
-  const { outcome = null, progress = null } = layout.hasOutcomes
-    ? await findOutcome(call, layout.groupId, { key })
-    : {}
+  const { outcome = null, progress = null } =
+    layout.hasOutcomes && !job.isUnread ? await findOutcome(call, layout.groupId, { key }) : {}
   const statusOf = (
     { offset, timestamp, deliveryCount }: Pick<StoredOutcome, 'offset' | 'timestamp' | 'deliveryCount'>,
     details: Pick<JobStatus<R>, 'state' | 'dueMs' | 'result' | 'error'>,
@@ -99,15 +104,30 @@ export async function cancelNamedJob(call: NamedCall, running = false): Promise<
 
 async function cancelHolder(call: NamedCall, running: boolean): Promise<boolean> {
   for (let attempt = 0; attempt < CANCEL_ATTEMPTS_MAX; attempt++) {
-    const { topic, partition, job } = await findByName(call)
-    if (job.offset === NO_JOB || job.state === JOB_STATES.failed) return false
-    const place = { topic, partition, offset: job.offset }
-    if (await cancelJob(call.requests, call.layout.groupId, place, { ...call.options, running })) return true
+    const found = await findByName(call)
+    if (found.job.offset === NO_JOB || found.job.state === JOB_STATES.failed) return false
+    if (await cancelPlaced(call, found, running)) return true
   }
   throw brokerError(
     call.attempted,
     errorCode('OFFSET_NOT_AVAILABLE'),
     'it is replaced again and again. Try again',
+  )
+}
+
+async function cancelPlaced(call: NamedCall, found: PlacedJob, running: boolean): Promise<boolean> {
+  const { topic, partition, job, recallsChanges } = found
+  const [{ groupId }, { offset }] = [call.layout, job]
+  if (running || !recallsChanges)
+    return cancelJob(call.requests, groupId, { topic, partition, offset }, { ...call.options, running })
+  return orThrow(
+    await cancelCalls.add(
+      call,
+      `${groupId} ${topic} ${partition}`,
+      offset,
+      ({ requests, options }, offsets) =>
+        cancelEach(requests, groupId, { topic, partition }, offsets, options),
+    ),
   )
 }
 
@@ -161,7 +181,12 @@ export async function findAllByName(
       const response = await findJobs(call, layout.groupId, { topic, partition }, some, { awaitsOutcomes })
       call.onPriorities?.(response.priorities)
       for (const [at, index] of indexes.entries())
-        placed[index] = { topic, partition, job: response.found[at]! }
+        placed[index] = {
+          topic,
+          partition,
+          job: response.found[at]!,
+          recallsChanges: response.priorities.length > 0,
+        }
       return response.partitionCount
     }),
   )

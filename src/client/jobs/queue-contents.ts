@@ -4,18 +4,14 @@ import { DEFAULT_PRIORITY, namesOf, priorityTopic, queueTopics } from '../../que
 import { within } from '../../base/wait.ts'
 import { jobNameOf } from '../../records/job-names.ts'
 import { abortable } from '../abortable-waits.ts'
-import { listDeadLetters, read } from '../admin/admin-dead-letters.ts'
+import { listDeadLetters } from '../admin/admin-dead-letters.ts'
 import { listJobs } from '../admin/admin-jobs.ts'
 import { checkPermissions } from '../admin/admin-permissions.ts'
-import type {
-  DeadLetterOptions,
-  ListJobsOptions,
-  QueueDescription,
-  QueueOffset,
-} from '../admin/admin-queue-types.ts'
-import { describeQueue } from '../admin/admin-queues.ts'
+import type { DeadLetterOptions, ListJobsOptions, QueueOffset } from '../admin/admin-queue-types.ts'
+import { countQueue, type CountedQueue } from '../admin/admin-queues.ts'
 import type { AdminRequests } from '../admin/admin-requests.ts'
 import type { AdminOptions } from '../admin/admin-types.ts'
+import { readRecordAt, readRecordsAt } from '../admin/records-at.ts'
 import { ClientError, toError } from '../client-error.ts'
 import type { ConsumerRecord } from '../consumer/consumer-options.ts'
 import { DeserializerPending } from '../deserializer-pending.ts'
@@ -24,7 +20,6 @@ import { text, type Deserializer } from '../serde.ts'
 import type { Lookup } from './job-lookups.ts'
 import type { FailedJob, JobsCounts, JobStatus, JobValue, ListedJob, StoredSchedule } from './jobs-types.ts'
 import { isUnfinished } from './queue-layout.ts'
-import { GroupCoordinator } from '../cluster/group-coordinator.ts'
 
 const PAGE_LENGTH = 1000
 
@@ -35,12 +30,13 @@ export async function countJobs(
 ): Promise<JobsCounts> {
   const attempted = `Cannot count the jobs of queue '${groupId}'`
   await requests.cluster.connect(options.signal)
-  const coordinator = new GroupCoordinator(requests.cluster, groupId)
-  const queue = await describeQueue(requests, coordinator, options, true).catch((cause: unknown) => {
-    if (!(cause instanceof ClientError) || cause.code !== 'CLIENT_TIMED_OUT') throw cause
-    const message = `${attempted}: a broker is unavailable, or still reading the backlog. Try again, or raise timeoutMs`
-    throw new ClientError('CLIENT_TIMED_OUT', message, { retriable: true, cause })
-  })
+  const queue = await countQueue(requests, requests.readerOf(groupId), options, true).catch(
+    (cause: unknown) => {
+      if (!(cause instanceof ClientError) || cause.code !== 'CLIENT_TIMED_OUT') throw cause
+      const message = `${attempted}: a broker is unavailable, or still reading the backlog. Try again, or raise timeoutMs`
+      throw new ClientError('CLIENT_TIMED_OUT', message, { retriable: true, cause })
+    },
+  )
   await checkPriorities(requests, queue, options)
   const { partitions, depth, inFlight, deadLetterPending, deadLetters, settings } = queue
   // The handle's next call gives the queue its topic again.
@@ -74,7 +70,7 @@ export async function countJobs(
 /** A description silently lacks the topics that the user may not describe. */
 async function checkPriorities(
   requests: AdminRequests,
-  { groupId, settings, partitions }: QueueDescription,
+  { groupId, settings, partitions }: CountedQueue,
   options: AdminOptions,
 ): Promise<void> {
   const missing = namesOf(queueTopics(groupId, settings), 'priority').filter(
@@ -117,7 +113,8 @@ export async function listWithValues<V>(
   const listed: ListedJob<V>[] = []
   const jobs = await listJobs(requests, groupId, options)
   for (const some of groupBy(jobs, ({ topic, partition }) => `${topic} ${partition}`).values()) {
-    const records = await readRecords(lookup, some)
+    const records = new Map<number, ConsumerRecord>()
+    for await (const record of readRecordsAt(requests, some, options)) records.set(record.offset, record)
     for (const { topic, partition, offset, timestamp, state, deliveryCount, dueMs, id, error } of some) {
       const record = records.get(offset)
       const name = text.deserialize(jobNameOf(record?.headers ?? []))
@@ -178,37 +175,17 @@ export async function addValue<R, V>(
   deserialize: Deserializer<V | null>,
 ): Promise<JobStatus<R, V>> {
   if (!isUnfinished(status)) return status as JobStatus<R, V>
-  const record = (await readRecords(lookup, [status])).get(status.offset)
+  const record = await readRecordAt(lookup.requests, status, lookup.options)
   return { ...(status as JobStatus<R, V>), ...(await valueOf(lookup, record, deserialize)) }
-}
-
-/** @param places - Of one partition, in ascending order. */
-async function readRecords(
-  { requests, options }: Lookup,
-  places: readonly QueueOffset[],
-): Promise<Map<number, ConsumerRecord>> {
-  const wanted = new Set(places.map(({ offset }) => offset))
-  const found = new Map<number, ConsumerRecord>()
-  let nextOffset = 0
-  for (const place of places) {
-    if (place.offset < nextOffset) continue
-    // Read one batch and then seek, because many finished jobs may lie between two unfinished ones.
-    for await (const batch of read(requests, place, options)) {
-      for (const record of batch.records) if (wanted.has(record.offset)) found.set(record.offset, record)
-      nextOffset = batch.nextOffset
-      if (nextOffset > place.offset) break
-    }
-  }
-  return found
 }
 
 /** A value that cannot be deserialized is reported, not thrown, so that it does not hide the other jobs of a page. */
 async function valueOf<V>(
   { requests, attempted, options }: Lookup,
-  record: { readonly value: Uint8Array | null } | undefined,
+  record: { readonly value: Uint8Array | null } | null | undefined,
   deserialize: Deserializer<V | null>,
 ): Promise<JobValue<V>> {
-  if (record === undefined) return { valueError: 'its record was deleted' }
+  if (!record) return { valueError: 'its record was deleted' }
   const timeoutMs = requests.timeoutMs(options)
   let isWaiting = true
   const decode = async (): Promise<JobValue<V>> => {

@@ -4,17 +4,16 @@ import { errorCode } from '../../protocol/errors.ts'
 import { CHANGED_JOBS_MAX, JOB_ACTIONS } from '../../protocol/messages/queue-jobs.ts'
 import { pause } from '../abortable-waits.ts'
 import { alterConfigs } from '../admin/admin-configs.ts'
-import { byPlace } from '../admin/admin-groups.ts'
+import { byPlace, describeShareGroup } from '../admin/admin-groups.ts'
 import { listJobs } from '../admin/admin-jobs.ts'
-import type { NewQueue, QueueDescription, QueueOffset } from '../admin/admin-queue-types.ts'
-import { describeQueue, describeSettings } from '../admin/admin-queues.ts'
+import type { NewQueue, QueueOffset } from '../admin/admin-queue-types.ts'
+import { countQueue, type CountedQueue, describeSettings } from '../admin/admin-queues.ts'
 import { listOffsets } from '../admin/admin-records.ts'
 import { createQueue, UnsupportedQueueError, type QueueCall } from '../admin/alter-queue.ts'
 import type { ConfigChange } from '../admin/admin-types.ts'
 import { callLeader } from '../admin/leader-call.ts'
 import { brokerError, ClientError } from '../client-error.ts'
 import type { BrokerLink } from '../cluster/broker-link.ts'
-import { GroupCoordinator } from '../cluster/group-coordinator.ts'
 import { groupConfigsOf, SETTING_NAMES } from '../queue-settings.ts'
 import { warnOfUnsupported } from './queue-setup.ts'
 
@@ -101,7 +100,8 @@ export async function untilIdle(call: QueueCall, awaitsDelayed: boolean): Promis
     if (ends !== null && ends === before) return
     before = ends
     if (clock.monotonicMs() > deadlineMs) {
-      const cause = `after ${timeoutMs} ms, it has ${queue.depth ?? 'an unknown number of'} unfinished jobs, of which ${queue.delayed ?? 0} are delayed, and ${queue.members.length} workers`
+      const { members } = await describeShareGroup(requests, requests.readerOf(call.groupId), options)
+      const cause = `after ${timeoutMs} ms, it has ${queue.depth ?? 'an unknown number of'} unfinished jobs, of which ${queue.delayed ?? 0} are delayed, and ${members.length} workers`
       throw new ClientError('CLIENT_TIMED_OUT', `${attempted}: ${cause}. Run a worker, or raise timeoutMs`, {
         retriable: true,
       })
@@ -130,13 +130,13 @@ export async function configure(call: QueueCall, given: NewQueue): Promise<objec
   })
 }
 
-function describe({ requests, groupId, options }: QueueCall): Promise<QueueDescription> {
-  return describeQueue(requests, new GroupCoordinator(requests.cluster, groupId), options, true)
+function describe({ requests, groupId, options }: QueueCall): Promise<CountedQueue> {
+  return countQueue(requests, requests.readerOf(groupId), options, true)
 }
 
 async function endsOf(
   { requests, options }: QueueCall,
-  { partitions }: QueueDescription,
+  { partitions }: CountedQueue,
 ): Promise<QueueOffset[]> {
   const queries = partitions.map(({ topic, partition }) => ({ topic, partition, at: 'latest' as const }))
   const ends = queries.length === 0 ? [] : await listOffsets(requests, queries, options)

@@ -13,16 +13,25 @@ interface Props {
   readonly place: QueueOffset
 }
 
-export function JobStack({ details: { queue, job, outcome, stack }, place }: Props): ReactNode {
+export function JobStack({
+  details: { queue, job, outcome, outcomeOffset, stack },
+  place,
+}: Props): ReactNode {
   const { client } = useSession()
   // A failure is not shown, because the page has a link to the dead letters.
   const { data: letter } = useQuery({
     queryKey: ['job-dead-letter', queue.groupId, placeText(place)],
     queryFn: ({ signal }) =>
-      findDeadLetter(client, { groupId: queue.groupId, topic: queue.settings.deadLetterTopic! }, place, {
-        ...READ,
-        signal,
-      }),
+      findDeadLetter(
+        client,
+        { groupId: queue.groupId, topic: queue.settings.deadLetterTopic! },
+        place,
+        {
+          ...READ,
+          signal,
+        },
+        outcomeOffset,
+      ),
     enabled: job === null && (outcome?.state ?? 'failed') === 'failed' && (queue.deadLetters ?? 0) > 0,
     refetchInterval: false,
     refetchOnWindowFocus: false,

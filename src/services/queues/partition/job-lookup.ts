@@ -21,6 +21,7 @@ const NOT_FOUND: FoundJob = {
   error: '',
   pendingOffset: NO_JOB,
   watchedOffset: NO_JOB,
+  isUnread: false,
 }
 
 export interface LookupSource {
@@ -57,6 +58,7 @@ export async function findJobs(source: LookupSource, queries: JobQueries): Promi
       deliveryCount,
       dueMs: isWithheld ? 0 : dueMs,
       error,
+      isUnread: window.ranges.find(offset) === null,
     }
   }
   // Look up all names synchronously, so that the name table cannot be dropped in between.
