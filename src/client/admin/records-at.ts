@@ -1,5 +1,5 @@
 /**
- * Reads the records at given offsets, also those of open and aborted transactions. It uses the client's open connections, and
+ * Reads the records at given offsets, also those of open and aborted transactions. It uses a connection that stays open, and
  * downloads little more than the batches of those records. Control plane.
  */
 import { groupBy } from '../../base/group-by.ts'
@@ -93,7 +93,12 @@ function fetchAt(
     const response = await link.request(
       'Fetch',
       { maxWaitMs, minBytes: 1, maxBytes, isolationLevel: 0, topics: [{ topic, partitions }] },
-      { signal: options.signal, timeoutMs: requests.timeoutMs(options), versionMax: LAST_VERSION_WITH_NAMES },
+      {
+        signal: options.signal,
+        timeoutMs: requests.timeoutMs(options),
+        versionMax: LAST_VERSION_WITH_NAMES,
+        connection: 'second',
+      },
     )
     const fetched = response.responses[0]?.partitions[0]
     const code = response.errorCode === 0 ? (fetched?.errorCode ?? 0) : response.errorCode

@@ -33,7 +33,7 @@ import {
 import { connectWithCertificate } from '../credential-functions.ts'
 import type { Monitor } from '../monitor.ts'
 import { checkRequestLimits, mayHaveTooManyItems } from '../request-limits.ts'
-import { CallWindow, needsPlace } from './call-window.ts'
+import { CallCounts, mustMove } from './call-counts.ts'
 import { checkClusterId, findOtherCluster } from './cluster-identity.ts'
 import { checkClusterLevel, mayBeTooOld, needsCurrentCluster, OWN_API_KEY_MIN } from './cluster-level.ts'
 import { isRepeatableDenial } from './denied-requests.ts'
@@ -85,8 +85,8 @@ export interface RequestOptions {
   readonly signal?: AbortSignal | undefined
   /** The highest API version to use, for a request with fields that later versions lack. */
   readonly versionMax?: number
-  /** Whether the request overtakes the calls that wait in the client. See `CallWindow`. @internal */
-  readonly isUrgent?: boolean
+  /** `own`: it stays on this connection, also in a burst. `second`: it never shares one with sends and heartbeats. @internal */
+  readonly connection?: 'own' | 'second'
   /**
    * Decides whether an authorization error in a response is final. If the function returns true, `request` returns the
    * response to its caller. Otherwise the link may renew the OAuth token and repeat the request once.
@@ -106,6 +106,8 @@ export interface LinkOwner {
    */
   onOtherCluster(): Promise<void>
   onResponse(): void
+  /** The second connection to the link's broker, for bursts of calls. Null if the link is not shared, or no connection opens. */
+  connectSecond(link: BrokerLink, signal: AbortSignal | undefined): Promise<ReadyLink | null>
 }
 
 export class BrokerLink {
@@ -570,7 +572,7 @@ export class ReadyLink {
   readonly #versions: ReadonlyMap<number, VersionRange>
   readonly #ports: ClientPorts
   readonly #config: ClientConfig
-  readonly #calls: CallWindow
+  readonly #calls = new CallCounts()
   #mayBeTooOld: boolean
   #throttledUntilMs = 0
 
@@ -583,7 +585,6 @@ export class ReadyLink {
     mayBeTooOld: boolean,
   ) {
     this.#mayBeTooOld = mayBeTooOld
-    this.#calls = new CallWindow(ports.clock)
     this.#link = link
     this.channel = channel
     this.#versions = versions
@@ -636,10 +637,34 @@ export class ReadyLink {
   }
 
   /** Like `BrokerLink.request`, but sends at once, without waiting for the throttle time. */
-  async request<A extends ApiName>(
+  request<A extends ApiName>(
     api: A,
     body: RequestInputOf<A>,
     options: RequestOptions = {},
+  ): Promise<ResponseOf<A>> {
+    const count = options.connection === 'own' ? null : this.#calls.of(api)
+    if (count === null) return this.#send(api, body, options)
+    const moves = options.connection === 'second' || mustMove(count)
+    const way = moves ? 'moved' : 'shared'
+    count[way]++
+    return (moves ? this.#sendOnSecond(api, body, options) : this.#send(api, body, options)).finally(
+      () => count[way]--,
+    )
+  }
+
+  async #sendOnSecond<A extends ApiName>(
+    api: A,
+    body: RequestInputOf<A>,
+    options: RequestOptions,
+  ): Promise<ResponseOf<A>> {
+    const second = await this.#link.owner?.connectSecond(this.#link, options.signal)
+    return (second ?? this).#send(api, body, options)
+  }
+
+  async #send<A extends ApiName>(
+    api: A,
+    body: RequestInputOf<A>,
+    options: RequestOptions,
   ): Promise<ResponseOf<A>> {
     if (this.#mayBeTooOld && needsCurrentCluster(api))
       await this.checkLevel(`Cannot send ${api} to ${this.#link.address.label}`, options.signal)
@@ -648,11 +673,7 @@ export class ReadyLink {
     try {
       const { expectedMs, signal } = options
       if (this.serves('ChangeKeys') && mayHaveTooManyItems(api, body)) checkRequestLimits(api, version, body)
-      const send = (leftMs: number): Promise<ResponseOf<A>> =>
-        this.channel.call(api, version, body, { timeoutMs: leftMs, expectedMs, signal })
-      const response = await (options.isUrgent !== true && needsPlace(api)
-        ? this.#calls.run(`Cannot send ${api} to ${this.#link.address.label}`, timeoutMs, signal, send)
-        : send(timeoutMs))
+      const response = await this.channel.call(api, version, body, { timeoutMs, expectedMs, signal })
       this.honourThrottle(response)
       if (
         this.renewToken === null ||

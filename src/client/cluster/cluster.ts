@@ -435,6 +435,17 @@ export class Cluster {
       await within(this.ports.clock, connectTimeoutMs + requestTimeoutMs, updating)
     },
     onResponse: () => this.outageLog.responded(),
+    connectSecond: async (link, signal) => {
+      const second = this.#pool.secondOf(link)
+      try {
+        return (await second?.unthrottled('Cannot send a request', signal)) ?? null
+      } catch (error) {
+        if (signal?.aborted === true) throw error
+        // The broker may limit connections. Close the link, so that the broker does not count as unreachable.
+        this.closeLink(second!)
+        return null
+      }
+    },
   }
 
   #createLink(address: Address): BrokerLink {

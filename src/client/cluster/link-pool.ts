@@ -20,11 +20,16 @@ export type Purpose = 'requests' | 'schemas' | `fetches ${string}`
 /** The connection for heartbeats, commits and lookups that would otherwise wait behind a producer's records. */
 export const CONTROL: Purpose = 'fetches control'
 
+/** The connection for the rest of a burst of calls, and for single reads of records, which a quota can throttle. */
+const CALLS: Purpose = 'fetches calls'
+
 export class LinkPool {
   readonly #create: (address: Address) => BrokerLink
   /** The links, by purpose and broker key. */
   readonly #links = new Map<string, BrokerLink>()
   readonly #keys = new WeakMap<BrokerLink, string>()
+  /** The links that carry sends or heartbeats beside calls. */
+  readonly #shared = new WeakSet<BrokerLink>()
   #isClosed = false
 
   constructor(create: (address: Address) => BrokerLink) {
@@ -37,9 +42,15 @@ export class LinkPool {
     if (known !== undefined) return known
     const link = this.#create(address)
     this.#keys.set(link, key)
+    if (purpose === 'requests' || purpose === CONTROL) this.#shared.add(link)
     if (this.#isClosed) link.close()
     else this.#links.set(name, link)
     return link
+  }
+
+  /** The link that relieves a shared one. Null for any other, and for one that has left the pool. */
+  secondOf(link: BrokerLink): BrokerLink | null {
+    return this.#shared.has(link) && !link.isClosed ? this.get(link.address, CALLS, this.keyOf(link)) : null
   }
 
   keyOf(link: BrokerLink): string {

@@ -319,7 +319,7 @@ export class MetadataSource {
     const response = await link.request(
       'Metadata',
       { topics, allowAutoTopicCreation },
-      { isDenialFinal, isUrgent: true },
+      { isDenialFinal, connection: 'own' },
     )
     const attempted = `Cannot get metadata from ${link.address.label}`
     if (response.errorCode !== 0) throw brokerError(attempted, response.errorCode)

@@ -25,15 +25,21 @@ interface Waiter<Item, Result> {
   readonly reject: (error: unknown) => void
 }
 
+interface Shape {
+  /** The most calls in one request. */
+  readonly countMax: number
+  /** Whether a call may join another request after its own has failed. If not, a request lasts until the latest deadline of its calls. */
+  readonly isRepeatable: boolean
+}
+
 export class JobBatches<Item, Result> {
   /** The unsent calls, oldest first. A key has an entry while its request is scheduled or in flight. */
   readonly #lines = new WeakMap<AdminRequests, Map<string, Waiter<Item, Result>[]>>()
 
-  readonly #countMax: number
+  readonly #shape: Shape
 
-  /** @param countMax - The most calls in one request. */
-  constructor(countMax = FOUND_NAMES_MAX) {
-    this.#countMax = countMax
+  constructor(shape: Shape = { countMax: FOUND_NAMES_MAX, isRepeatable: true }) {
+    this.#shape = shape
   }
 
   /** @param key - Calls with the same key and timeout share a request, so their `send` must be interchangeable. */
@@ -46,7 +52,7 @@ export class JobBatches<Item, Result> {
     const line = lines.get(lineKey) ?? []
     if (!lines.has(lineKey)) {
       this.#lines.set(requests, lines.set(lineKey, line))
-      clock.endOfTurn(() => void drain(line, this.#countMax, send, () => lines.delete(lineKey)))
+      clock.endOfTurn(() => void drain(line, this.#shape, send, () => lines.delete(lineKey)))
     }
     const deadlineMs = clock.monotonicMs() + timeoutMs
     const result = new Promise<Result>((resolve, reject) => {
@@ -59,14 +65,14 @@ export class JobBatches<Item, Result> {
 /** Sends one request at a time until the line is empty. Never rejects. */
 async function drain<Item, Result>(
   line: Waiter<Item, Result>[],
-  countMax: number,
+  { countMax, isRepeatable }: Shape,
   send: Send<Item, Result>,
   onEmpty: () => void,
 ): Promise<void> {
   while (line.length > 0) {
     const batch = line.splice(0, countMax).filter(({ call }) => call.options.signal?.aborted !== true)
     if (batch.length === 0) continue
-    const { call, deadlineMs } = batch[0]!
+    const { call, deadlineMs } = batch.at(isRepeatable ? 0 : -1)!
     const { requests, attempted } = call
     const timeoutMs = Math.max(1, Math.ceil(deadlineMs - requests.cluster.ports.clock.monotonicMs()))
     try {

@@ -1,5 +1,6 @@
 /** Describes or cancels the job that has a name. Control plane. */
 import { groupBy } from '../../base/group-by.ts'
+import { within } from '../../base/wait.ts'
 import { JOB_STATES, NO_JOB } from '../../protocol/messages/queue-jobs.ts'
 import { isOlderJob, outcomeKey, type StoredOutcome } from '../../records/job-outcomes.ts'
 import { cancelEach, cancelJob, cancelJobs, moveJob } from '../admin/admin-jobs.ts'
@@ -36,7 +37,11 @@ export interface PlacedJob extends TopicPartition {
 
 const byName = new JobBatches<JobQuery, PlacedJob>()
 const byOffset = new JobBatches<JobQuery, FoundJob>()
-const cancelCalls = new JobBatches<number, boolean | ClientError>(CANCELS_AT_ONCE)
+/** Another request would have another ID, and would not learn what the first has cancelled. */
+const cancelCalls = new JobBatches<number, boolean | ClientError>({
+  countMax: CANCELS_AT_ONCE,
+  isRepeatable: false,
+})
 const cancellations = new JobBatches<number, null>()
 
 export async function getJob<R>(call: NamedCall): Promise<JobStatus<R> | null> {
@@ -120,15 +125,17 @@ async function cancelPlaced(call: NamedCall, found: PlacedJob, running: boolean)
   const [{ groupId }, { offset }] = [call.layout, job]
   if (running || !recallsChanges)
     return cancelJob(call.requests, groupId, { topic, partition, offset }, { ...call.options, running })
-  return orThrow(
-    await cancelCalls.add(
-      call,
-      `${groupId} ${topic} ${partition}`,
-      offset,
-      ({ requests, options }, offsets) =>
-        cancelEach(requests, groupId, { topic, partition }, offsets, options),
-    ),
+  const cancelling = cancelCalls.add(
+    call,
+    `${groupId} ${topic} ${partition}`,
+    offset,
+    ({ requests, options }, offsets) => cancelEach(requests, groupId, { topic, partition }, offsets, options),
   )
+  const timeoutMs = call.requests.timeoutMs(call.options)
+  const result = await within(call.requests.cluster.ports.clock, timeoutMs, cancelling)
+  if (result !== undefined) return orThrow(result)
+  const message = `${call.attempted}: its leader did not respond within ${timeoutMs} ms. The job may or may not be cancelled`
+  throw new ClientError('CLIENT_TIMED_OUT', message, { retriable: true, topic, partition })
 }
 
 /** @returns False unless the name's job was delayed. */

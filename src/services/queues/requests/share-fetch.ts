@@ -5,6 +5,7 @@
  * Data plane. The acknowledgements are committed after the first attempt to acquire, so that one write stores both.
  */
 import { Turns } from '../../../base/turns.ts'
+import type { Cancel } from '../../../env/index.ts'
 import type { ShareFailure } from '../delivery/acknowledgements.ts'
 import { PartitionTurns } from '../delivery/partition-turns.ts'
 import type { RecordRange } from '../../../queue-model/record-ranges.ts'
@@ -50,6 +51,9 @@ import {
 import { takeReplacementHints } from '../../../broker/partitions/replacement-hint.ts'
 import { storageErrorOf } from '../../../broker/storage-error.ts'
 import type { QueueServices } from '../parts.ts'
+
+/** How soon a fetch that waits long notices a change of its queue's settings, in ms. */
+const SETTINGS_CHECK_MS = 500
 
 type Request = RequestOf<'ShareFetch'>
 type Response = ResponseInputOf<'ShareFetch'>
@@ -263,7 +267,10 @@ async function fetchRecords(
   const { services, context, session } = call
   const { clock } = services
   const isYielding = yields(request, context)
-  const mustYield = (): boolean => isYielding && context.connection.hasQueued === true
+  const config = services.shares.configOf(session.groupId)
+  // A worker learns of new settings from a response.
+  const hasNewSettings = (): boolean => isYielding && services.shares.configOf(session.groupId) !== config
+  const mustYield = (): boolean => (isYielding && context.connection.hasQueued === true) || hasNewSettings()
   if (services.responseBudget.isExhausted) {
     onAttempt()
     await responseBudgetAvailable(services, deadlineMs)
@@ -308,6 +315,7 @@ async function fetchRecords(
       targets,
       Math.min(deadlineMs, isLoading ? clock.monotonicMs() + LOAD_RETRY_MS : Infinity),
       isYielding,
+      hasNewSettings,
     )
     if (!isWaiting(call)) return session.isOpen ? targets : []
   }
@@ -524,6 +532,7 @@ async function wait(
   targets: readonly Target[],
   deadlineMs: number,
   isYielding: boolean,
+  hasNewSettings: () => boolean = () => false,
 ): Promise<void> {
   // A partition may have changed during the asynchronous attempt, when no watcher was registered.
   const hasChanged = targets.some(
@@ -538,7 +547,15 @@ async function wait(
       for (const { source } of targets) source?.unwatch(wake)
       resolve()
     }
-    const cancel = clock.after(Math.max(0, deadlineMs - clock.monotonicMs()), wake)
+    const sleep = (): Cancel => {
+      const leftMs = Math.max(0, deadlineMs - clock.monotonicMs())
+      if (!isYielding || leftMs <= SETTINGS_CHECK_MS) return clock.after(leftMs, wake)
+      // All fetches check at the same times, so that the process wakes once.
+      return clock.after(SETTINGS_CHECK_MS - (Math.floor(clock.monotonicMs()) % SETTINGS_CHECK_MS), () =>
+        hasNewSettings() ? wake() : void (cancel = sleep()),
+      )
+    }
+    let cancel = sleep()
     connection.watchEnd(wake)
     if (isYielding) connection.onQueued = wake
     for (const { source } of targets) source?.watch(wake, memberId)

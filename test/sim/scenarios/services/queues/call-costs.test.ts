@@ -1,7 +1,7 @@
 /** What the calls of a queue cost in requests and bytes, and that a burst of them keeps nothing else waiting. */
 import { describe, expect, it, onTestFinished, vi } from 'vitest'
 import { ReadyLink } from '../../../../../src/client/cluster/broker-link.ts'
-import { RejectError } from '../../../../../src/index.ts'
+import { ClientError, RejectError } from '../../../../../src/index.ts'
 import { inspectJob } from '../../../../../src/inspection/inspect-job.ts'
 import { findDeadLetter } from '../../../../../src/inspection/search-dead-letters.ts'
 import { simulate } from '../../../../../src/testing.ts'
@@ -67,6 +67,30 @@ describe('cancel', () => {
   )
 })
 
+it('cancel is true for the callers whose timeouts outlast a lost response', async () => {
+  const { world, jobs } = await start({ count: 12 })
+  const cancel = (index) => jobs.cancel(`job-${index}`, { timeoutMs: 5000 }).catch(({ code }) => code)
+  const { request } = ReadyLink.prototype
+  let [changeCount, isDown] = [0, false]
+  // The first request is slow, so that calls of different ages share the second. Its response is lost.
+  const spy = vi.spyOn(ReadyLink.prototype, 'request').mockImplementation(async function (api, ...rest) {
+    if (api !== 'ChangeJobs') return request.call(this, api, ...rest)
+    const response = await request.call(this, api, ...rest)
+    if (++changeCount === 1) await world.machine('app').clock.sleep(3000)
+    isDown ||= changeCount === 2
+    if (isDown) throw new ClientError('CLIENT_DISCONNECTED', 'lost', { retriable: true })
+    return response
+  })
+  onTestFinished(() => spy.mockRestore())
+  const calls = []
+  for (const [index, ms] of [100, 2500, 4000].entries()) {
+    calls.push(cancel(index))
+    await world.clock.advance(ms)
+  }
+  isDown = false
+  expect(await world.run(Promise.all(calls))).toEqual([true, 'CLIENT_TIMED_OUT', true])
+})
+
 describe('a burst of calls', () => {
   const place = (offset) => ({ topic: 'q', partition: 0, offset })
   const BURSTS = {
@@ -95,21 +119,12 @@ describe('a burst of calls', () => {
     await world.run(burst)
   })
 
-  it('ends each waiting call at its own timeout or abort, and serves the others', async () => {
-    const { world, client } = await start({ count: 300 })
-    const aborter = new AbortController()
-    const cancel = (offset, options) =>
-      client
-        .admin()
-        .cancelJob('q', place(offset), options)
-        .catch(({ code }) => code)
-    const burst = many(298, cancel)
-    const aborted = cancel(298, { signal: aborter.signal })
-    await world.clock.advance(5)
-    aborter.abort()
-    expect(await world.run(aborted)).toBe('CLIENT_ABORTED')
-    expect(await world.run(burst)).toEqual(Array(298).fill(true))
-    expect(await world.run(cancel(298))).toBe(true)
+  it('takes about one round trip after the link has become slow', async () => {
+    const { world, client } = await start({ count: 1 })
+    const call = () => client.admin().listOffsets([{ topic: 'q', partition: 0, at: 'latest' }])
+    await world.run(many(10, call))
+    world.delay([world.broker(1).name], ['app'], [100, 100])
+    expect(await world.run(many(500, call), { limitMs: 2000 })).toHaveLength(500)
   })
 })
 
@@ -122,6 +137,7 @@ describe('reading jobs', () => {
       await world.run(jobs.add(value, { name: `later-${round}`, notBefore: world.clock.now() + 1e7 }))
       await world.run(many(500, () => jobs.add(value)))
     }
+    await world.run(jobs.get('later-0', { withValue: true }))
     await world.run(jobs.counts())
     const { opened } = client.stats().connections
     const got = await costOf(world, () => jobs.get('later-3', { withValue: true }))
@@ -190,6 +206,13 @@ describe.each([1, 3])('a worker that has long been idle, on %i brokers,', (broke
   it('stops at once', async () => {
     const { world, jobs } = await idle()
     await expect(world.run(jobs.close(), { limitMs: 500 })).resolves.toBeUndefined()
+  })
+
+  it('soon reads a priority that is added', async () => {
+    const { world } = await idle(() => 'done')
+    const other = world.client('other').jobs('q', { priorities: ['urgent', 'normal'] })
+    const job = await world.run(other.add(1, { priority: 'urgent' }))
+    expect(await world.run(job.result(), { limitMs: 1500 })).toBe('done')
   })
 
   it('takes a job at once', async () => {
