@@ -47,7 +47,7 @@ it('asks for a young collection once enough was read', async () => {
  * The semi-space, in MiB, of a new process whose objects survive for 40 turns: the 90th percentile of all turns. From Node 24, single
  * readings exceed the size that V8 has set, by several MiB.
  */
-async function semiSpaceAfter(bytesPerTurn: number, startsWorker = false): Promise<number> {
+async function semiSpaceAfter(bytesPerTurn: number, startsWorker = false, turnCount = 300): Promise<number> {
   const url = pathToFileURL(join(REPOSITORY, 'dist/src/env/node/broker-heap.js')).href
   const program = `
     import { once } from 'node:events'
@@ -61,20 +61,21 @@ async function semiSpaceAfter(bytesPerTurn: number, startsWorker = false): Promi
     if (${startsWorker}) await once(new Worker('', { eval: true, execArgv: [] }), 'exit')
     const kept = []
     const sizes = []
-    for (let turn = 0; turn < 300; turn++) {
+    for (let turn = 0; turn < ${turnCount}; turn++) {
       readIntoBuffers(${bytesPerTurn})
       kept[turn % 40] = Array.from({ length: 10_000 }, (_, index) => ({ index }))
       const space = getHeapSpaceStatistics().find(({ space_name }) => space_name === 'new_space')
       sizes.push(space.space_used_size + space.space_available_size)
       await setImmediate()
     }
-    process.stdout.write(String(sizes.sort((a, b) => a - b)[270] / 2 ** 20))`
+    process.stdout.write(String(sizes.sort((a, b) => a - b)[${0.9 * turnCount}] / 2 ** 20))`
   const { stdout } = await promisify(execFile)(process.execPath, ['--input-type=module', '--eval', program])
   return Number(stdout)
 }
 
 it('lets the young generation grow to 16 MiB under load, and no further', async () => {
-  const size = await semiSpaceAfter(2 ** 18)
+  // V8 usually takes the last step by turn 40, but at times only after hundreds.
+  const size = await semiSpaceAfter(2 ** 18, false, 1200)
 
   expect(size).toBeGreaterThan(15)
   expect(size).toBeLessThan(17)

@@ -362,9 +362,17 @@ describe('a cancellation', () => {
     await add('job', { name: 'n' })
     const { request } = ReadyLink.prototype
     vi.spyOn(ReadyLink.prototype, 'request').mockImplementation(function (api, body, options) {
-      return request.call(this, api, api === 'CancelJob' ? { ...body, requestId } : body, options)
+      return request.call(
+        this,
+        api,
+        api === 'CancelJob' || api === 'ChangeJobs' ? { ...body, requestId } : body,
+        options,
+      )
     })
-    await expect(world.run(jobs.cancel('n'))).rejects.toMatchObject({ code: 'INVALID_REQUEST' })
+    for (const running of [false, true])
+      await expect(world.run(jobs.cancel('n', { running }))).rejects.toMatchObject({
+        code: 'INVALID_REQUEST',
+      })
     const { ran } = work()
     await world.pass(2000)
     expect(ran).toEqual(['job'])
