@@ -33,7 +33,7 @@ import {
 import { connectWithCertificate } from '../credential-functions.ts'
 import type { Monitor } from '../monitor.ts'
 import { checkRequestLimits, mayHaveTooManyItems } from '../request-limits.ts'
-import { CallCounts, mustMove } from './call-counts.ts'
+import { CallLanes, isDirect } from './call-lanes.ts'
 import { checkClusterId, findOtherCluster } from './cluster-identity.ts'
 import { checkClusterLevel, mayBeTooOld, needsCurrentCluster, OWN_API_KEY_MIN } from './cluster-level.ts'
 import { isRepeatableDenial } from './denied-requests.ts'
@@ -106,8 +106,8 @@ export interface LinkOwner {
    */
   onOtherCluster(): Promise<void>
   onResponse(): void
-  /** The second connection to the link's broker, for bursts of calls. Null if the link is not shared, or no connection opens. */
-  connectSecond(link: BrokerLink, signal: AbortSignal | undefined): Promise<ReadyLink | null>
+  /** The second connection to the link's broker, for bursts of reads. Null if the link is not shared, or no connection opens. Never rejects. */
+  connectSecond(link: BrokerLink): Promise<ReadyLink | null>
 }
 
 export class BrokerLink {
@@ -572,7 +572,7 @@ export class ReadyLink {
   readonly #versions: ReadonlyMap<number, VersionRange>
   readonly #ports: ClientPorts
   readonly #config: ClientConfig
-  readonly #calls = new CallCounts()
+  readonly #lanes: CallLanes
   #mayBeTooOld: boolean
   #throttledUntilMs = 0
 
@@ -585,6 +585,7 @@ export class ReadyLink {
     mayBeTooOld: boolean,
   ) {
     this.#mayBeTooOld = mayBeTooOld
+    this.#lanes = new CallLanes(ports.clock)
     this.#link = link
     this.channel = channel
     this.#versions = versions
@@ -642,23 +643,20 @@ export class ReadyLink {
     body: RequestInputOf<A>,
     options: RequestOptions = {},
   ): Promise<ResponseOf<A>> {
-    const count = options.connection === 'own' ? null : this.#calls.of(api)
-    if (count === null) return this.#send(api, body, options)
-    const moves = options.connection === 'second' || mustMove(count)
-    const way = moves ? 'moved' : 'shared'
-    count[way]++
-    return (moves ? this.#sendOnSecond(api, body, options) : this.#send(api, body, options)).finally(
-      () => count[way]--,
-    )
-  }
-
-  async #sendOnSecond<A extends ApiName>(
-    api: A,
-    body: RequestInputOf<A>,
-    options: RequestOptions,
-  ): Promise<ResponseOf<A>> {
-    const second = await this.#link.owner?.connectSecond(this.#link, options.signal)
-    return (second ?? this).#send(api, body, options)
+    if (options.connection === 'own' || isDirect(api)) return this.#send(api, body, options)
+    const isApart = options.connection === 'second'
+    return this.#lanes.run({
+      api,
+      timeoutMs: options.timeoutMs ?? this.#config.requestTimeoutMs,
+      signal: options.signal,
+      isApart,
+      connectSecond: async () => {
+        const second = (await this.#link.owner?.connectSecond(this.#link)) ?? null
+        // A quota on reading records must not hold other calls.
+        return isApart || second?.throttleMs() === 0 ? second : null
+      },
+      send: (second, timeoutMs) => (second ?? this).#send(api, body, { ...options, timeoutMs }),
+    })
   }
 
   async #send<A extends ApiName>(
@@ -683,7 +681,7 @@ export class ReadyLink {
         return response
       await abortable(this.renewToken(), `Cannot send ${api}`, signal)
       // Retry through the link instead of this connection, because a token of another user needs a new connection.
-      return await this.#link.request(api, body, { ...options, isDenialFinal: () => true })
+      return await this.#link.request(api, body, { ...options, isDenialFinal: () => true, connection: 'own' })
     } catch (error) {
       // Check the request's size limits only after the connection has closed, because measuring text takes as long as encoding it.
       if (

@@ -37,6 +37,9 @@ import { MetadataUpdater } from './metadata-updater.ts'
 import type { PartitionInfo, TopicInfo, TopicPartition } from './topic-info.ts'
 import { presentInfo, TOPIC_NAME_LENGTH_MAX, TopicsInUse, UNKNOWN_TOPIC_WAIT_MS } from './topics-in-use.ts'
 
+/** How long a refused second connection is not tried again, in ms. */
+const REFUSAL_MS = 30_000
+
 const TOPIC_DENIED = errorCode('TOPIC_AUTHORIZATION_FAILED')
 const INVALID_TOPIC = errorCode('INVALID_TOPIC_EXCEPTION')
 
@@ -426,6 +429,8 @@ export class Cluster {
     this.#pool.close()
   }
 
+  /** Until when no second connection is tried beside a link, on the monotonic clock. */
+  readonly #refusedUntilMs = new WeakMap<BrokerLink, number>()
   readonly #linkOwner: LinkOwner = {
     clusterId: () => this.clusterId,
     onOtherCluster: async () => {
@@ -435,13 +440,15 @@ export class Cluster {
       await within(this.ports.clock, connectTimeoutMs + requestTimeoutMs, updating)
     },
     onResponse: () => this.outageLog.responded(),
-    connectSecond: async (link, signal) => {
-      const second = this.#pool.secondOf(link)
+    connectSecond: async (link) => {
+      const { clock } = this.ports
+      const isRefused = clock.monotonicMs() < (this.#refusedUntilMs.get(link) ?? -Infinity)
+      const second = isRefused ? null : this.#pool.secondOf(link)
       try {
-        return (await second?.unthrottled('Cannot send a request', signal)) ?? null
-      } catch (error) {
-        if (signal?.aborted === true) throw error
+        return (await second?.connect()) ?? null
+      } catch {
         // The broker may limit connections. Close the link, so that the broker does not count as unreachable.
+        this.#refusedUntilMs.set(link, clock.monotonicMs() + REFUSAL_MS)
         this.closeLink(second!)
         return null
       }

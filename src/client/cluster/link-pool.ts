@@ -20,7 +20,7 @@ export type Purpose = 'requests' | 'schemas' | `fetches ${string}`
 /** The connection for heartbeats, commits and lookups that would otherwise wait behind a producer's records. */
 export const CONTROL: Purpose = 'fetches control'
 
-/** The connection for the rest of a burst of calls, and for single reads of records, which a quota can throttle. */
+/** The connection for the rest of a burst of reads, and for single reads of records, which a quota can throttle. */
 const CALLS: Purpose = 'fetches calls'
 
 export class LinkPool {

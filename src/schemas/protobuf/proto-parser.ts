@@ -3,14 +3,7 @@
  * order of nested types, so this module converts its reflection objects instead. It never requests a codec, so no code is
  * generated.
  */
-import protobuf, {
-  type Enum,
-  type Field,
-  type NamespaceBase,
-  type ReflectionObject,
-  type Service,
-  type Type,
-} from 'protobufjs'
+import protobuf, { type Enum, type Field, type NamespaceBase, type Service, type Type } from 'protobufjs'
 import builtIn from 'protobufjs/ext/descriptor.js'
 import { isList, isObject } from '../core/exact-json.ts'
 import { quote, SchemaFault, shorten } from '../core/schema-fault.ts'

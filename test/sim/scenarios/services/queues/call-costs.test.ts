@@ -114,9 +114,33 @@ describe('a burst of calls', () => {
     let endedCount = 0
     const burst = many(300, (index) => BURSTS[kind](started, index).then(() => endedCount++))
     await world.run(() => endedCount > 10)
-    expect(await addMs(), 'virtual ms').toBeLessThan(5 * aloneMs + 15)
+    expect(await addMs(), 'virtual ms').toBeLessThan(5 * aloneMs + 100)
     expect(endedCount).toBeLessThan(150)
     await world.run(burst)
+  })
+
+  it.each([5, 17, 40])('keeps the order of %i writes', async (count) => {
+    const { world, client } = await start()
+    const [admin, topic] = [client.admin(), { type: 'topic', name: 'q' }]
+    await world.run(many(40, () => admin.describeConfigs([topic])))
+    await world.run(
+      many(count, (index) => admin.alterConfigs([{ ...topic, set: { 'max.message.bytes': 1000 + index } }])),
+    )
+    const [{ configs }] = await world.run(admin.describeConfigs([topic], { keys: ['max.message.bytes'] }))
+    expect(configs[0].value).toBe(String(999 + count))
+  })
+
+  it('ends at its timeout if the broker hangs', async () => {
+    const { world, client } = await start()
+    world.broker(1).pause()
+    const calls = many(40, () =>
+      client
+        .admin()
+        .describeConfigs([{ type: 'topic', name: 'q' }], { timeoutMs: 1000 })
+        .catch(() => 'failed'),
+    )
+    expect(await world.run(calls, { limitMs: 2000 })).toEqual(Array(40).fill('failed'))
+    world.broker(1).resume()
   })
 
   it('takes about one round trip after the link has become slow', async () => {

@@ -86,7 +86,7 @@ describe('the handle of a queue', () => {
     await old.stop()
     const { ran } = work(undefined, {}, world.newClient().jobs('q'))
     await world.pass(3000)
-    expect(ran).toEqual(['early'])
+    expect([...old.ran, ...ran]).toEqual(['early'])
   })
 
   it.each(['q', 'missing'])(

@@ -1,0 +1,137 @@
+/**
+ * Keeps a burst of calls from delaying the sends and heartbeats of its connection, whose requests a broker handles one at a time.
+ * Further writes wait in the client. Further reads take a second connection, because waiting would cost them their rate on a long link.
+ *
+ * Invariant: writes reach the broker in the order of their calls, and so do the reads of each API.
+ */
+import { Deque } from '../../base/deque.ts'
+import { within } from '../../base/wait.ts'
+import type { Clock } from '../../env/index.ts'
+import type { ApiName } from '../../protocol/apis.ts'
+import { abortable } from '../abortable-waits.ts'
+import { ClientError } from '../client-error.ts'
+
+/** The most writes in flight on the connection, and the most reads of each API. */
+const IN_FLIGHT_MAX = 16
+/** How long a read waits for the second connection before it stays on the first, in ms. */
+const MOVE_MS = 1000
+
+/** The requests that never wait or move: they belong to their connection, or a broker handles them concurrently, or the client joins them. */
+const DIRECT: ReadonlySet<ApiName> = new Set([
+  ...(['ApiVersions', 'SaslHandshake', 'SaslAuthenticate', 'SchemaRegistry'] as const),
+  ...(['Produce', 'MirrorBatches', 'RestoreBatches'] as const),
+  ...(['InitProducerId', 'AddPartitionsToTxn', 'AddOffsetsToTxn', 'TxnOffsetCommit', 'EndTxn'] as const),
+  ...([
+    'JoinGroup',
+    'SyncGroup',
+    'Heartbeat',
+    'LeaveGroup',
+    'ConsumerGroupHeartbeat',
+    'OffsetCommit',
+  ] as const),
+  ...(['ShareGroupHeartbeat', 'ShareFetch', 'ShareAcknowledge', 'FindJobs', 'AwaitJobs'] as const),
+  ...(['GetKey', 'ChangeKeys', 'WatchKeys', 'RenewLeases', 'RevokeLease'] as const),
+])
+const READ = /Describe|^List|^Find|Fetch$|^Metadata$|^OffsetForLeaderEpoch$/
+
+export interface Call<Connection, T> {
+  readonly api: ApiName
+  readonly timeoutMs: number
+  readonly signal: AbortSignal | undefined
+  /** Whether a read takes the second connection even if it is alone. */
+  readonly isApart: boolean
+  /** Resolves with null if there is none to use. */
+  readonly connectSecond: () => Promise<Connection | null>
+  /** @param second - Null for the first connection. */
+  readonly send: (second: Connection | null, timeoutMs: number) => Promise<T>
+}
+
+interface Reads {
+  stayingCount: number
+  movedCount: number
+  /** Settles when the reads that have stayed have ended. */
+  stayed: Promise<unknown>
+}
+
+export function isDirect(api: ApiName): boolean {
+  return DIRECT.has(api)
+}
+
+export class CallLanes {
+  readonly #clock: Clock
+  readonly #reads = new Map<ApiName, Reads>()
+  /** Each returns false if its write has stopped waiting. */
+  readonly #waiting = new Deque<() => boolean>()
+  #writeCount = 0
+
+  constructor(clock: Clock) {
+    this.#clock = clock
+  }
+
+  /** @throws {ClientError} As `send`, and `CLIENT_TIMED_OUT` or `CLIENT_ABORTED` for a call that was not sent. */
+  run<Connection, T>(call: Call<Connection, T>): Promise<T> {
+    if (!READ.test(call.api)) return this.#write(call)
+    const reads = this.#reads.get(call.api) ?? { stayingCount: 0, movedCount: 0, stayed: Promise.resolve() }
+    this.#reads.set(call.api, reads)
+    if (call.isApart || reads.movedCount > 0 || reads.stayingCount >= IN_FLIGHT_MAX)
+      return this.#move(call, reads)
+    reads.stayingCount++
+    const reading = call.send(null, call.timeoutMs)
+    const leave = (): number => reads.stayingCount--
+    reads.stayed = reading.then(leave, leave)
+    return reading
+  }
+
+  async #move<Connection, T>(call: Call<Connection, T>, reads: Reads): Promise<T> {
+    const { api, timeoutMs, signal } = call
+    const startMs = this.#clock.monotonicMs()
+    reads.movedCount++
+    try {
+      const ready = abortable(Promise.all([call.connectSecond(), reads.stayed]), `Cannot send ${api}`, signal)
+      const [second = null] = (await within(this.#clock, Math.min(MOVE_MS, timeoutMs / 2), ready)) ?? []
+      return await call.send(second, Math.max(1, timeoutMs - Math.floor(this.#clock.monotonicMs() - startMs)))
+    } finally {
+      reads.movedCount--
+    }
+  }
+
+  /** A write that has waited still gets its whole timeout, because a timeout closes the connection. */
+  async #write<Connection, T>(call: Call<Connection, T>): Promise<T> {
+    if (this.#writeCount < IN_FLIGHT_MAX) this.#writeCount++
+    else await this.#wait(call)
+    try {
+      return await call.send(null, call.timeoutMs)
+    } finally {
+      this.#leave()
+    }
+  }
+
+  async #wait({
+    api,
+    timeoutMs,
+    signal,
+  }: Pick<Call<never, never>, 'api' | 'timeoutMs' | 'signal'>): Promise<void> {
+    const state = { isWaiting: true, hasPlace: false }
+    const admitted = new Promise<void>((resolve) =>
+      this.#waiting.push(() => {
+        resolve()
+        return (state.hasPlace = state.isWaiting)
+      }),
+    )
+    try {
+      await within(this.#clock, timeoutMs, abortable(admitted, `Cannot send ${api}`, signal))
+      if (state.hasPlace) return
+      const message = `Cannot send ${api}: earlier calls of this client took its ${timeoutMs} ms. Make fewer calls at once, or raise timeoutMs`
+      throw new ClientError('CLIENT_TIMED_OUT', message, { retriable: true })
+    } catch (error) {
+      state.isWaiting = false
+      if (state.hasPlace) this.#leave()
+      throw error
+    }
+  }
+
+  #leave(): void {
+    while (this.#waiting.count > 0) if (this.#waiting.shift()!()) return
+    this.#writeCount--
+  }
+}
