@@ -2,7 +2,7 @@
  * Keeps a burst of calls from delaying the sends and heartbeats of its connection, whose requests a broker handles one at a time.
  * Further writes wait in the client. Further reads take a second connection, because waiting would cost them their rate on a long link.
  *
- * Invariant: writes reach the broker in the order of their calls, and so do the reads of each API.
+ * Invariant: writes are sent in the order of their requests, and so are the reads of each API. A retry is a new request.
  */
 import { Deque } from '../../base/deque.ts'
 import { within } from '../../base/wait.ts'
@@ -11,8 +11,10 @@ import type { ApiName } from '../../protocol/apis.ts'
 import { abortable } from '../abortable-waits.ts'
 import { ClientError } from '../client-error.ts'
 
-/** The most writes in flight on the connection, and the most reads of each API. */
+/** The most reads of each API in flight on the connection, and the most writes at the start of a burst. */
 const IN_FLIGHT_MAX = 16
+/** More writes may be in flight while each takes at most this many times as long as the burst's quickest. That fills a long link. */
+const QUEUEING_FACTOR = 4
 /** How long a read waits for the second connection before it stays on the first, in ms. */
 const MOVE_MS = 1000
 
@@ -63,6 +65,8 @@ export class CallLanes {
   /** Each returns false if its write has stopped waiting. */
   readonly #waiting = new Deque<() => boolean>()
   #writeCount = 0
+  #writesMax = IN_FLIGHT_MAX
+  #quickestMs = Infinity
 
   constructor(clock: Clock) {
     this.#clock = clock
@@ -97,10 +101,16 @@ export class CallLanes {
 
   /** A write that has waited still gets its whole timeout, because a timeout closes the connection. */
   async #write<Connection, T>(call: Call<Connection, T>): Promise<T> {
-    if (this.#writeCount < IN_FLIGHT_MAX) this.#writeCount++
+    if (this.#writeCount < this.#writesMax) this.#writeCount++
     else await this.#wait(call)
+    const startMs = this.#clock.monotonicMs()
     try {
-      return await call.send(null, call.timeoutMs)
+      const response = await call.send(null, call.timeoutMs)
+      const tookMs = this.#clock.monotonicMs() - startMs
+      this.#quickestMs = Math.min(this.#quickestMs, tookMs)
+      const grows = this.#waiting.count > 0 && tookMs <= QUEUEING_FACTOR * this.#quickestMs
+      this.#writesMax = Math.max(IN_FLIGHT_MAX, this.#writesMax + (grows ? 1 : -1))
+      return response
     } finally {
       this.#leave()
     }
@@ -121,7 +131,7 @@ export class CallLanes {
     try {
       await within(this.#clock, timeoutMs, abortable(admitted, `Cannot send ${api}`, signal))
       if (state.hasPlace) return
-      const message = `Cannot send ${api}: earlier calls of this client took its ${timeoutMs} ms. Make fewer calls at once, or raise timeoutMs`
+      const message = `Cannot send ${api}: earlier calls of this client took all its time. Make fewer calls at once, or raise timeoutMs`
       throw new ClientError('CLIENT_TIMED_OUT', message, { retriable: true })
     } catch (error) {
       state.isWaiting = false
@@ -131,7 +141,9 @@ export class CallLanes {
   }
 
   #leave(): void {
-    while (this.#waiting.count > 0) if (this.#waiting.shift()!()) return
     this.#writeCount--
+    while (this.#writeCount < this.#writesMax && this.#waiting.count > 0)
+      if (this.#waiting.shift()!()) this.#writeCount++
+    if (this.#writeCount === 0) [this.#writesMax, this.#quickestMs] = [IN_FLIGHT_MAX, Infinity]
   }
 }

@@ -143,6 +143,13 @@ describe('a burst of calls', () => {
     world.broker(1).resume()
   })
 
+  it('fills a long link with writes', async () => {
+    const { world, client } = await start({ count: 1000 })
+    world.delay([world.broker(1).name], ['app'], [150, 150])
+    const moving = many(1000, (index) => client.admin().runJobNow('q', place(index)))
+    expect(await world.run(moving, { limitMs: 6000 })).toHaveLength(1000)
+  })
+
   it('takes about one round trip after the link has become slow', async () => {
     const { world, client } = await start({ count: 1 })
     const call = () => client.admin().listOffsets([{ topic: 'q', partition: 0, at: 'latest' }])
