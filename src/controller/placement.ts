@@ -156,7 +156,7 @@ export function placeReplicas(
     tally === undefined ? 0 : tally.replicaCountOf(a.id) - tally.replicaCountOf(b.id)
   // Take the brokers' load from other topics into account only for the last few partitions, one per broker. That load is constant
   // here, so using it throughout would give all partitions of a leader the same followers.
-  const lastRoundStart = partitionCount - brokers.length
+  const lastRoundStart = partitionCount - brokers.length - offline.length
   const hasChoice = replicationFactor > 1 && replicationFactor < brokers.length + offline.length
   return positions.map((position, index) => {
     const leader = brokers[position % brokers.length]!

@@ -118,3 +118,14 @@ it('spans the most racks that still take writes, and loads equal brokers evenly'
     }
   }
 })
+
+it('loads brokers that are down evenly, although only one is live', () => {
+  const brokerOf = (id, rack) => ({ id, rack, listeners: [{ host: `h-${rack}` }] })
+  const offline = [2, 3, 4].map((id) => brokerOf(id, 'b'))
+  const tally = new LoadTally({ topicsById: new Map() })
+  const options = { start: 0, firstIndex: 0, partitionCount: 2, replicationFactor: 2, tally }
+
+  for (let index = 0; index < 30; index++) tally.add(placeReplicas([brokerOf(1, 'a')], options, offline))
+
+  expect(spreadOf(offline.map(({ id }) => tally.replicaCountOf(id)))).toBeLessThanOrEqual(2)
+})
