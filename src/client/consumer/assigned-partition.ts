@@ -320,7 +320,7 @@ export class AssignedPartition {
     if (!this.hasAssignedTopicId) this.topicId = null
     this.beyondEndSinceMs = Infinity
     this.endBackoff()
-    this.deferral.end()
+    this.deferral.isActive = false
     this.isBehind = true
     this.leftover = this.part = null
     this.chunks = new Deque()
@@ -340,10 +340,6 @@ export class AssignedPartition {
       this.bufferedBytes -= chunk.size
     }
   }
-}
-
-export function nameOf(partition: AssignedPartition): string {
-  return `${partition.topic}-${partition.partition}`
 }
 
 /** The topic, partition and fetch offset, as the location of a fetch error. */

@@ -37,13 +37,11 @@ export interface LoopSource<K, V> {
     take: (found: DecodedRecords<K, V>) => T,
     takenCount?: number,
   ): Promise<T | null>
-  /** Whether the remaining records of `current` may be delivered now. False after a seek, a pause or a close. */
-  isServable(current: DecodedRecords<K, V>): boolean
   /**
-   * Whether the loop has run too long without letting timers and I/O run. If so, the iterator must get its next record
-   * from `LoopSource.next`, which yields to the event loop.
+   * Whether the next record of `current` may be delivered at once. False after a seek, a pause or a close, and if the loop has run too
+   * long without letting timers and I/O run. The iterator then gets its record from `next`.
    */
-  mustYield(): boolean
+  isServable(current: DecodedRecords<K, V>): boolean
   /** Returns the undelivered records of `current` to their partition, which delivers them later. */
   keep(current: DecodedRecords<K, V>): void
 }
@@ -74,43 +72,37 @@ export class FifoLock {
   }
 }
 
-export function recordLoop<K, V>(
-  source: LoopSource<K, V>,
-  signal: AbortSignal | undefined,
-): AsyncIterableIterator<ConsumerRecord<K, V>> {
-  type Result = IteratorResult<ConsumerRecord<K, V>, undefined>
+type Result<T> = IteratorResult<T, undefined>
+
+/** What differs between the iterator over records and that over batches. */
+interface LoopSteps<T> {
+  /** Returns the next item if the loop has it already, and otherwise null. */
+  takeHeld(): Result<T> | null
+  /** Ends the delivery of the last records, before the loop waits or is left. */
+  finish(): void
+  wait(isLeft: () => boolean): Promise<Result<T> | null>
+}
+
+function loopOf<K, V, T>(source: LoopSource<K, V>, steps: LoopSteps<T>): AsyncIterableIterator<T> {
   const lock = new FifoLock()
-  let current: DecodedRecords<K, V> | null = null
   let isDone = false
   source.claim()
-  const leave = (): Result => {
+  const leave = (): Result<T> => {
     if (!isDone) {
       isDone = true
-      if (current !== null) source.keep(current)
-      current = null
+      steps.finish()
       source.release()
     }
     return { done: true, value: undefined }
   }
-  const take = (from: DecodedRecords<K, V>): Result => {
-    const { records, nextOffset } = from.batch
-    const record = records[from.index++]!
-    const isLast = from.index === records.length
-    from.partition.position = isLast ? nextOffset : record.offset + 1
-    current = isLast ? null : from
-    return { done: false, value: record }
-  }
-  const isServable = (): boolean =>
-    current !== null && source.isServable(current) && signal?.aborted !== true && !source.mustYield()
-  const fetchNext = async (): Promise<Result> => {
+  const fetchNext = async (): Promise<Result<T>> => {
     const waiting = lock.acquire()
     if (waiting !== null) await waiting
     try {
       if (isDone) return leave()
-      if (current !== null && isServable()) return take(current)
-      if (current !== null) source.keep(current)
-      current = null
-      return (await source.next(signal, () => isDone, take)) ?? leave()
+      const held = steps.takeHeld()
+      if (held === null) steps.finish()
+      return held ?? (await steps.wait(() => isDone)) ?? leave()
     } catch (error) {
       leave()
       throw error
@@ -119,8 +111,10 @@ export function recordLoop<K, V>(
     }
   }
   return {
-    next: () =>
-      current !== null && !lock.isLocked && isServable() ? Promise.resolve(take(current)) : fetchNext(),
+    next: () => {
+      const held = lock.isLocked ? null : steps.takeHeld()
+      return held === null ? fetchNext() : Promise.resolve(held)
+    },
     return: async () => leave(),
     [Symbol.asyncIterator]() {
       return this
@@ -128,24 +122,36 @@ export function recordLoop<K, V>(
   }
 }
 
+export function recordLoop<K, V>(
+  source: LoopSource<K, V>,
+  signal: AbortSignal | undefined,
+): AsyncIterableIterator<ConsumerRecord<K, V>> {
+  let current: DecodedRecords<K, V> | null = null
+  const take = (from: DecodedRecords<K, V>): Result<ConsumerRecord<K, V>> => {
+    const { records, nextOffset } = from.batch
+    const record = records[from.index++]!
+    const isLast = from.index === records.length
+    from.partition.position = isLast ? nextOffset : record.offset + 1
+    current = isLast ? null : from
+    return { done: false, value: record }
+  }
+  return loopOf(source, {
+    takeHeld: () =>
+      current !== null && source.isServable(current) && signal?.aborted !== true ? take(current) : null,
+    finish: () => {
+      if (current !== null) source.keep(current)
+      current = null
+    },
+    wait: (isLeft) => source.next(signal, isLeft, take),
+  })
+}
+
 export function batchLoop<K, V>(
   source: LoopSource<K, V>,
   limit: BatchLimit,
   signal: AbortSignal | undefined,
 ): AsyncIterableIterator<ConsumerBatch<K, V>> {
-  type Result = IteratorResult<ConsumerBatch<K, V>, undefined>
-  const lock = new FifoLock()
-  let isDone = false
-  source.claim()
-  const leave = (): Result => {
-    if (!isDone) {
-      limit.end()
-      source.release()
-    }
-    isDone = true
-    return { done: true, value: undefined }
-  }
-  const take = (current: DecodedRecords<K, V>): Result => {
+  const take = (current: DecodedRecords<K, V>): Result<ConsumerBatch<K, V>> => {
     const { batch, index, partition } = current
     const end = Math.min(batch.records.length, index + limit.recordsMax)
     const nextOffset = batch.records[end]?.offset ?? batch.nextOffset
@@ -156,25 +162,9 @@ export function batchLoop<K, V>(
     if (end < batch.records.length) source.keep(current)
     return { done: false, value: { ...batch, records: batch.records.slice(index, end), nextOffset } }
   }
-  return {
-    next: async () => {
-      const waiting = lock.acquire()
-      if (waiting !== null) await waiting
-      try {
-        if (!isDone) limit.end()
-        return isDone
-          ? leave()
-          : ((await source.next(signal, () => isDone, take, limit.recordsMax)) ?? leave())
-      } catch (error) {
-        leave()
-        throw error
-      } finally {
-        lock.release()
-      }
-    },
-    return: async () => leave(),
-    [Symbol.asyncIterator]() {
-      return this
-    },
-  }
+  return loopOf(source, {
+    takeHeld: () => null,
+    finish: () => limit.end(),
+    wait: (isLeft) => source.next(signal, isLeft, take, limit.recordsMax),
+  })
 }

@@ -21,6 +21,7 @@ import { abortable } from '../abortable-waits.ts'
 import { checkOptions, checkPartitions, SIGNAL_OPTION } from '../check-options.ts'
 import { abortedError, ClientError, codecError, toError } from '../client-error.ts'
 import type { Cluster } from '../cluster/cluster.ts'
+import { nameOf } from '../cluster/leader-calls.ts'
 import type { TopicPartition } from '../cluster/topic-info.ts'
 import {
   checkStart,
@@ -58,17 +59,10 @@ export interface ReadOptions {
 }
 
 /**
- * A loop yields to the event loop after consuming this many bytes, which is about 2 ms of work. Otherwise a loop that
- * never waits would block all other work until it had read everything that was prefetched.
+ * A loop yields to the event loop after consuming this many bytes, which is about 2 ms of work. The next fetches are then sent before
+ * the prefetched records run out.
  */
 const YIELD_AFTER_BYTES = 2 * 1024 * 1024
-
-/**
- * Each record that is skipped because it failed to deserialize counts as this many bytes towards `YIELD_AFTER_BYTES`.
- * The loop thus yields after at most 128 such records. Throwing an exception is slow, and a long run of these records
- * must not delay the group's heartbeats.
- */
-const BAD_RECORD_BYTES = 16 * 1024
 
 /**
  * How long an idle consumer without a group keeps its connections open, in ms. A consumer is idle while the application
@@ -205,12 +199,14 @@ export class Consumer<K = RecordBytes | null, V = RecordBytes | null> {
       this.#wakeUp()
     },
     next: (...args) => this.#next(...args),
-    isServable: (current) => this.#isServable(current),
     keep: (current) => this.#keep(current),
-    // Check whether the loop has run too long without yielding to the event loop. A consumer without a group reads the
-    // clock only for every 16th record, as long as records are processed quickly. A group member reads the clock for
-    // every record, because 15 unexpectedly slow records could delay a heartbeat.
-    mustYield: () => (this.#member === null ? this.#slice.isOverSampled() : this.#slice.isOver()),
+    // A consumer without a group reads the clock only for every 16th record, as long as records are processed quickly. A group member
+    // reads it for every record, because 15 unexpectedly slow records could delay a heartbeat.
+    isServable: ({ partition, generation }) =>
+      partition.generation === generation &&
+      !partition.isPaused &&
+      !this.isClosed &&
+      !(this.#member === null ? this.#slice.isOverSampled() : this.#slice.isOver()),
   }
 
   /** @hidden */
@@ -258,7 +254,7 @@ export class Consumer<K = RecordBytes | null, V = RecordBytes | null> {
 
   /** @internal */
   setFetchGuard(guard: FetchGuard): void {
-    this.#fetcher.setGuard(guard)
+    this.#fetcher.responses.guard = guard
   }
 
   get isClosed(): boolean {
@@ -288,40 +284,21 @@ export class Consumer<K = RecordBytes | null, V = RecordBytes | null> {
 
   /** Replaces the assignment and all positions. A loop waits while the assignment is empty. */
   assign(assignments: readonly Assignment[]): void {
-    this.#checkAssignable()
-    checkPartitions('Cannot assign', assignments)
-    for (const { from } of assignments) if (from !== undefined) checkStart(from)
-    // Invalidate the old partitions, so that responses to their in-flight fetches are dropped.
-    for (const partition of this.#partitions) partition.jump(UNKNOWN)
-    this.#isAssigned = true
-    this.#partitions = assignments.map(
-      ({ topic, partition, from = this.#config.from }) => new AssignedPartition({ topic, partition }, from),
-    )
-    this.#resolver.restart()
+    this.#replace(this.#partitions, assignments, false)
   }
 
   /** Adds partitions; the others keep their positions. A partition that is already assigned starts again. */
   assignMore(assignments: readonly TopicIdAssignment[]): void {
-    this.#checkAssignable()
-    checkPartitions('Cannot assign', assignments)
-    this.#isAssigned = true
-    this.unassign(assignments)
-    for (const { from } of assignments) if (from !== undefined) checkStart(from)
-    for (const assignment of assignments) {
-      const { from = this.#config.from } = assignment
-      this.#partitions.push(new AssignedPartition(assignment, from))
-    }
-    this.#resolver.restart()
+    this.#replace(assignments, assignments, true)
   }
 
   /** Removes partitions and discards their prefetched records; the others keep their positions. */
   unassign(partitions: readonly TopicPartition[]): void {
     this.#checkOpen()
-    const isKept = ({ topic, partition }: TopicPartition): boolean =>
-      !partitions.some((one) => one.topic === topic && one.partition === partition)
+    const removed = new Set(partitions.map(nameOf))
     // Invalidate the removed partitions, so that their in-flight fetches and decoded records are dropped.
-    for (const one of this.#partitions) if (!isKept(one)) one.jump(UNKNOWN)
-    this.#partitions = this.#partitions.filter(isKept)
+    for (const one of this.#partitions) if (removed.has(nameOf(one))) one.jump(UNKNOWN)
+    this.#partitions = this.#partitions.filter((one) => !removed.has(nameOf(one)))
     this.#fetcher.assign(this.#partitions)
     this.#wakeUp()
   }
@@ -463,7 +440,7 @@ export class Consumer<K = RecordBytes | null, V = RecordBytes | null> {
     this.#cluster.monitor.gauges.delete(this)
     this.#cluster.monitor.weakGauges.delete(this)
     this.#unwatch()
-    this.#fetcher.close()
+    this.#fetcher.suspend()
     this.#deadLetters.close()
     this.#alarm.clear()
     for (const partition of this.#partitions) partition.endBackoff()
@@ -484,16 +461,16 @@ export class Consumer<K = RecordBytes | null, V = RecordBytes | null> {
     takenCount?: number,
   ): Promise<T | null> {
     for (;;) {
+      if (this.#bytesSinceYield >= YIELD_AFTER_BYTES) {
+        await new Promise<void>((resolve) => this.#cluster.ports.clock.endOfTurn(resolve))
+        this.#bytesSinceYield = 0
+      }
       if (this.#slice.isOver()) await this.#slice.pause()
       if (signal?.aborted === true) throw abortedError('Cannot read records', signal)
       if (this.isClosed || isLeft()) return null
       if (!this.#isAssigned) throw new ClientError('CLIENT_BAD_ARGUMENT', NOTHING_TO_READ)
       if (this.#interruption !== null) throw this.#interruption
       this.#resolver.throwIfFailed()
-      if (this.#bytesSinceYield >= YIELD_AFTER_BYTES) {
-        await this.#yieldToEventLoop()
-        continue
-      }
       const found = this.#find(takenCount)
       if (found instanceof Promise) await found
       else if (found !== null) return take(found)
@@ -503,15 +480,10 @@ export class Consumer<K = RecordBytes | null, V = RecordBytes | null> {
   }
 
   async #load(codec: CodecName, { topic, partition, position }: AssignedPartition): Promise<void> {
-    try {
-      await this.#codecs.load(codec)
-    } catch (thrown) {
-      throw codecError(`Cannot read ${topic}-${partition} at offset ${position}`, toError(thrown), {
-        topic,
-        partition,
-        offset: position,
-      })
-    }
+    const location = { topic, partition, offset: position }
+    await this.#codecs.load(codec).catch((thrown: unknown) => {
+      throw codecError(`Cannot read ${topic}-${partition} at offset ${position}`, toError(thrown), location)
+    })
   }
 
   /**
@@ -550,7 +522,7 @@ export class Consumer<K = RecordBytes | null, V = RecordBytes | null> {
       if (found === null) continue
       if (step >= count) this.#nextPartitionIndex = (index + 1) % count
       if (found instanceof Promise) return found
-      partition.deferral.end()
+      partition.deferral.isActive = false
       partition.part = found
       partition.turnEndMs = nowMs + partition.turnLeftMs
       this.#turnOwner = partition
@@ -590,8 +562,8 @@ export class Consumer<K = RecordBytes | null, V = RecordBytes | null> {
         chunk.skipBadRecord()
         partition.position = chunk.nextOffset
         this.#member?.onSkipped(partition)
-        this.#bytesSinceYield += BAD_RECORD_BYTES
-        if (this.#bytesSinceYield >= YIELD_AFTER_BYTES) return this.#yieldToEventLoop()
+        // Throwing is slow, and a long run of these records must not delay the group's heartbeats.
+        if (this.#slice.isOver()) return this.#slice.pause()
       }
       if (chunk.awaited !== null) break
       const missing = chunk.findMissingCodec(this.#codecs)
@@ -709,19 +681,6 @@ export class Consumer<K = RecordBytes | null, V = RecordBytes | null> {
     }
   }
 
-  #yieldToEventLoop(): Promise<void> {
-    return new Promise((resolve) => {
-      this.#cluster.ports.clock.endOfTurn(() => {
-        this.#bytesSinceYield = 0
-        resolve()
-      })
-    })
-  }
-
-  #isServable({ partition, generation }: DecodedRecords<K, V>): boolean {
-    return partition.generation === generation && !partition.isPaused && !this.isClosed
-  }
-
   #keep(current: DecodedRecords<K, V>): void {
     if (current.partition.generation === current.generation) current.partition.leftover = current
   }
@@ -764,12 +723,8 @@ export class Consumer<K = RecordBytes | null, V = RecordBytes | null> {
 
   #claim(): void {
     this.#checkOpen()
-    if (this.#isIterating) {
-      throw new ClientError(
-        'CLIENT_BAD_ARGUMENT',
-        'Cannot start a second loop over a consumer: it has one already',
-      )
-    }
+    const message = 'Cannot start a second loop over a consumer: it has one already'
+    if (this.#isIterating) throw new ClientError('CLIENT_BAD_ARGUMENT', message)
     this.#isIterating = true
     this.#reactivate()
     for (const partition of this.#partitions) {
@@ -809,18 +764,21 @@ export class Consumer<K = RecordBytes | null, V = RecordBytes | null> {
   #get(topic: string, partition: number): AssignedPartition {
     const found = this.#partitions.find((one) => one.topic === topic && one.partition === partition)
     if (found !== undefined) return found
-    throw new ClientError(
-      'CLIENT_BAD_ARGUMENT',
-      `Cannot use ${topic}-${partition}: it is not assigned to this consumer`,
-      { topic, partition },
-    )
+    const message = `Cannot use ${topic}-${partition}: it is not assigned to this consumer`
+    throw new ClientError('CLIENT_BAD_ARGUMENT', message, { topic, partition })
   }
 
-  #checkAssignable(): void {
+  #replace(removed: readonly TopicPartition[], added: readonly TopicIdAssignment[], bindsIds: boolean): void {
     this.#checkOpen()
-    if (this.#topics.isEmpty) return
     const message = 'Cannot assign partitions: the consumer was created with the topics option'
-    throw new ClientError('CLIENT_BAD_ARGUMENT', message)
+    if (!this.#topics.isEmpty) throw new ClientError('CLIENT_BAD_ARGUMENT', message)
+    checkPartitions('Cannot assign', added)
+    for (const { from } of added) if (from !== undefined) checkStart(from)
+    this.#isAssigned = true
+    this.unassign(removed)
+    for (const { topic, partition, topicId, from = this.#config.from } of added)
+      this.#partitions.push(new AssignedPartition({ topic, partition, ...(bindsIds && { topicId }) }, from))
+    this.#resolver.restart()
   }
 
   #checkOpen(): void {

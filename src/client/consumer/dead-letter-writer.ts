@@ -133,13 +133,7 @@ export class DeadLetterWriter {
       if (headers === own)
         this.#cluster.ports.logger.warn(
           'A dead letter was stored without its error headers, which did not fit',
-          {
-            event: 'client.dead_letter_shortened',
-            topic,
-            partition,
-            offset,
-            deadLetterTopic,
-          },
+          { event: 'client.dead_letter_shortened', topic, partition, offset, deadLetterTopic },
         )
       return
     }

@@ -34,8 +34,4 @@ export class Deferral {
   endMs(nowMs: number): number {
     return (this.#endMs ??= nowMs + this.#durationMs)
   }
-
-  end(): void {
-    this.isActive = false
-  }
 }

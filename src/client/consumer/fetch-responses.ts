@@ -11,12 +11,13 @@
 import type { ResponseOf } from '../../protocol/apis.ts'
 import { errorByCode } from '../../protocol/errors.ts'
 import { findCutBatchSize } from '../../records/fetched-batches.ts'
-import { nameOf, fetchLocation, type AssignedPartition } from './assigned-partition.ts'
+import { fetchLocation, type AssignedPartition } from './assigned-partition.ts'
 import { backoffMs } from '../../base/backoff.ts'
 import { groupBy } from '../../base/group-by.ts'
 import { brokerError, ClientError, errorAt } from '../client-error.ts'
 import type { BrokerLink } from '../cluster/broker-link.ts'
 import type { Cluster } from '../cluster/cluster.ts'
+import { nameOf } from '../cluster/leader-calls.ts'
 import type { ConsumerConfig } from './consumer-options.ts'
 import { sourceOf, type FetchParameters } from './fetch-request.ts'
 import { FetchedChunk } from './fetched-chunk.ts'
@@ -259,12 +260,8 @@ export class FetchResponses {
       handleOutOfRange(partition, one.logStartOffset, this.#config.onOutOfRange, this.#cluster.ports.logger)
       return false
     }
-    const error = brokerError(
-      `Cannot fetch from ${nameOf(partition)}`,
-      one.errorCode,
-      null,
-      fetchLocation(partition),
-    )
+    const location = fetchLocation(partition)
+    const error = brokerError(`Cannot fetch from ${nameOf(partition)}`, one.errorCode, null, location)
     this.backOff(partition, nowMs)
     if (retriable) this.#cluster.monitor.retrying('fetch', partition.failureCount, error)
     if (name === 'UNKNOWN_TOPIC_OR_PARTITION' || name === 'UNKNOWN_TOPIC_ID') {
@@ -284,16 +281,14 @@ export class FetchResponses {
       if (partition.generation !== generation) continue
       if (isAtReplica) partition.source.stayWithLeader(nowMs)
       // No backoff is needed after a replica's failure: the leader can be fetched from at once.
-      if (isAtReplica && !isFinal) continue
-      this.backOff(partition, nowMs)
-      if (isFinal)
-        partition.error =
-          error instanceof ClientError
-            ? errorAt(error, fetchLocation(partition))
-            : new ClientError('CLIENT_PROTOCOL_VIOLATED', error.message, {
-                cause: error,
-                ...fetchLocation(partition),
-              })
+      if (isFinal || !isAtReplica) this.backOff(partition, nowMs)
+      const location = fetchLocation(partition)
+      if (!(error instanceof ClientError))
+        partition.error = new ClientError('CLIENT_PROTOCOL_VIOLATED', error.message, {
+          cause: error,
+          ...location,
+        })
+      else if (isFinal) partition.error = errorAt(error, location)
     }
     if (isFinal) return
     this.#cluster.monitor.retrying('fetch', Math.max(1, requested[0]!.partition.failureCount), error)

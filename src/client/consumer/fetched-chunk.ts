@@ -107,6 +107,11 @@ export class FetchedChunk {
   /** Whether `excerpt` has nothing more to gain. */
   isLeast = false
   bytes: Uint8Array
+  /**
+   * @internal The size of the decompressed batches that the records of the last `read` keep in memory. With asynchronous
+   * deserializers, several reads can return records that were decoded together. Those reads share one such object.
+   */
+  partInflated = { size: 0 }
   /** The byte position at which the complete batches end. A partial batch may follow. */
   readonly #end: number
   /** The byte position of the batch that is being read, or is read next. */
@@ -119,7 +124,6 @@ export class FetchedChunk {
   #isBatchCut = false
   /** The rest of a cut batch, which saves decompressing it again until `deflate` is called. */
   #uncut: { readonly cursor: RecordCursor; readonly size: number } | null = null
-  #partInflated = { size: 0 }
   #failure: ClientError | null = null
   #badRecord: BadRecord | null = null
   /**
@@ -192,17 +196,9 @@ export class FetchedChunk {
     return this.#position >= this.#end && this.#settling === null
   }
 
-  /**
-   * @internal The size of the decompressed batches that the records of the last `read` keep in memory. With asynchronous
-   * deserializers, several reads can return records that were decoded together. Those reads share one such object.
-   */
-  get partInflated(): { readonly size: number } {
-    return this.#partInflated
-  }
-
   /** @internal The bytes of decompressed batches that the chunk keeps for records that `read` has not returned yet. */
   get unreadInflatedBytes(): number {
-    return this.#settling === null ? this.#batchInflatedBytes : this.#partInflated.size
+    return this.#settling === null ? this.#batchInflatedBytes : this.partInflated.size
   }
 
   /** @internal The size of the decompressed batch from which the last `read` has copied its records. */
@@ -328,7 +324,7 @@ export class FetchedChunk {
     // If this read continues a decompressed batch, stop at the end of that batch. The partition then holds no decompressed bytes,
     // and other partitions can use the memory.
     let inflatedBytesMax = this.#batchInflatedBytes > 0 ? 0 : Math.min(BYTES_PER_PART, keptBytesMax)
-    this.#partInflated = { size: this.#batchInflatedBytes }
+    this.partInflated = { size: this.#batchInflatedBytes }
     try {
       while (this.#position < this.#end && records.length + this.#settlingCount < recordsMax) {
         if (
@@ -338,9 +334,9 @@ export class FetchedChunk {
         )
           break
         if (this.#batch === null) {
-          if (this.#partInflated.size >= inflatedBytesMax || this.findMissingCodec(codecs) !== null) break
+          if (this.partInflated.size >= inflatedBytesMax || this.findMissingCodec(codecs) !== null) break
           if (records.length > 0 && this.#wouldSplitInflated(recordsMax - records.length)) break
-          this.#openBatch(codecs, options.checksCrc, keptBytesMax - this.#partInflated.size)
+          this.#openBatch(codecs, options.checksCrc, keptBytesMax - this.partInflated.size)
           if (this.#isBatchCut) inflatedBytesMax = 0
         }
         if (this.#batch !== null) this.#readBatch(this.#batch, options, records, recordsMax)
@@ -380,7 +376,7 @@ export class FetchedChunk {
     this.#isBatchCut = this.#batch.remaining < whole.remaining
     this.#uncut = this.#isBatchCut ? { cursor: whole, size: wholeBytes } : null
     this.#batchInflatedBytes = this.#batch === whole ? wholeBytes : this.#batch.unreadBytes
-    this.#partInflated.size += this.#batchInflatedBytes
+    this.partInflated.size += this.#batchInflatedBytes
   }
 
   #endBatch(): void {
@@ -415,8 +411,10 @@ export class FetchedChunk {
         value = deserializeValue(batch.value)
       } catch (thrown) {
         discard(key)
-        if (thrown instanceof DeserializerPending) this.#hold(thrown)
-        else this.#noteBad(badRecordOf(this.#rawOf(batch), thrown))
+        if (thrown instanceof DeserializerPending) {
+          this.#isRecordHeld = true
+          this.#await(thrown.ready)
+        } else this.#noteBad(badRecordOf(this.#rawOf(batch), thrown))
         return
       }
       this.#nextOffset = offset + 1
@@ -481,11 +479,6 @@ export class FetchedChunk {
     if (this.#settlingCount === 0) this.#settling = null
   }
 
-  #hold({ ready }: DeserializerPending): void {
-    this.#isRecordHeld = true
-    this.#await(ready)
-  }
-
   #await(ready: Promise<void>): void {
     this.#awaited = ready.then(() => {
       this.#awaited = null
@@ -516,16 +509,10 @@ export class FetchedChunk {
   }
 
   #corrupt(what: string, baseOffset: number, cause?: Error): ClientError {
-    return new ClientError(
-      'CLIENT_CORRUPT_BATCH',
-      `Cannot read the batch at offset ${baseOffset} of ${this.topic}-${this.partition}: ${what}; seek past it, or read it from another replica`,
-      {
-        ...(cause === undefined ? {} : { cause }),
-        topic: this.topic,
-        partition: this.partition,
-        offset: baseOffset,
-      },
-    )
+    const { topic, partition } = this
+    const message = `Cannot read the batch at offset ${baseOffset} of ${topic}-${partition}: ${what}; seek past it, or read it from another replica`
+    const location = { topic, partition, offset: baseOffset }
+    return new ClientError('CLIENT_CORRUPT_BATCH', message, { ...(cause && { cause }), ...location })
   }
 }
 

@@ -41,7 +41,7 @@ import { CUT_OFF_CHECK_MS } from '../cluster/metadata-updater.ts'
 import { hasNewLeader } from '../cluster/stale-metadata.ts'
 import { hasTopicId } from '../cluster/topic-info.ts'
 import type { PrefetchBuffer } from './prefetch-buffer.ts'
-import { FetchResponses, type FetchConfig, type FetchGuard, type SentFetch } from './fetch-responses.ts'
+import { FetchResponses, type FetchConfig, type SentFetch } from './fetch-responses.ts'
 
 /**
  * The `maxWaitMs` of a fetch that leaves out one of the broker's partitions because that partition's buffer is full.
@@ -86,9 +86,9 @@ interface InFlightFetch extends SentFetch {
 }
 
 export class Fetcher {
+  readonly responses: FetchResponses
   readonly #cluster: Cluster
   readonly #config: FetchConfig
-  readonly #responses: FetchResponses
   /** The `LinkPool` purpose of each fetch connection (lane). Different purposes give separate connections to the same broker. */
   readonly #purposes: readonly Purpose[]
   readonly #onProgress: () => void
@@ -98,7 +98,6 @@ export class Fetcher {
   /** The brokers whose next fetch begins with the partitions that had caught up. */
   readonly #liveFirst = new Set<number>()
   #isScheduled = false
-  #isClosed = false
   /** Schedules the next round of fetches when a backoff or the wait for buffer space ends. */
   readonly #alarm: Alarm
   #unwatch: () => void = () => undefined
@@ -119,13 +118,9 @@ export class Fetcher {
     this.#cluster = cluster
     this.#alarm = new Alarm(cluster.ports.clock, () => this.schedule())
     this.#config = config
-    this.#responses = new FetchResponses(cluster, config)
+    this.responses = new FetchResponses(cluster, config)
     this.#purposes = Array.from({ length: LANE_COUNT }, (_, lane): Purpose => `fetches ${name}.${lane}`)
     this.#onProgress = onProgress
-  }
-
-  setGuard(guard: FetchGuard): void {
-    this.#responses.guard = guard
   }
 
   assign(partitions: readonly AssignedPartition[]): void {
@@ -152,15 +147,6 @@ export class Fetcher {
   /** Abandons the fetches in flight and closes the connections. Buffered records are kept. */
   suspend(): void {
     for (const link of [...this.#inFlight.keys()]) this.#abandon(link)
-    this.#release()
-  }
-
-  close(): void {
-    this.#isClosed = true
-    this.#release()
-  }
-
-  #release(): void {
     this.#isSuspended = true
     this.#alarm.clear()
     this.#unwatch()
@@ -173,7 +159,7 @@ export class Fetcher {
     for (const [link, { topics }] of this.#inFlight)
       if ((link.ready === null || link.isSilent) && topics.some(isOutdated)) this.#cluster.closeLink(link)
     for (const partition of this.#partitions)
-      if (partition.failureCount > 0 && this.#responses.resetBackoffForNewLeader(partition)) this.schedule()
+      if (partition.failureCount > 0 && this.responses.resetBackoffForNewLeader(partition)) this.schedule()
   }
 
   #fetchAll(): void {
@@ -183,7 +169,7 @@ export class Fetcher {
     const buffer = this.#buffer
     buffer.measure(this.#partitions)
     // A guard relies on fetched records being delivered.
-    if (this.#responses.guard === null) this.#alarm.set(buffer.reclaim(this.#partitions, nowMs))
+    if (this.responses.guard === null) this.#alarm.set(buffer.reclaim(this.#partitions, nowMs))
     for (const { reservedBytes, next } of this.#inFlight.values())
       buffer.reserve(reservedBytes + (next?.reservedBytes ?? 0))
     this.#freeLaneForPromptFetch(nowMs)
@@ -191,9 +177,8 @@ export class Fetcher {
     const brokersWithFullBuffers = new Set<number>()
     let mustRefresh = false
     const lanesByNode = new Map<number, readonly BrokerLink[] | null>()
-    for (const partition of this.#partitions
-      .filter(canBeFetched)
-      .sort((a, b) => a.servedIndex - b.servedIndex)) {
+    const fetchable = this.#partitions.filter(canBeFetched).sort((a, b) => a.servedIndex - b.servedIndex)
+    for (const partition of fetchable) {
       const nodeId = sourceOf(this.#cluster, partition, nowMs)
       if (buffer.limitOf(partition) === 0) {
         brokersWithFullBuffers.add(nodeId)
@@ -211,7 +196,7 @@ export class Fetcher {
       if (lanes === null) {
         partition.error = this.#cluster.findDenial(partition.topic)
         if (partition.error !== null) this.#onProgress()
-        this.#responses.backOff(partition, nowMs)
+        this.responses.backOff(partition, nowMs)
         this.#alarm.set(partition.notBeforeMs)
         mustRefresh = true
         continue
@@ -385,7 +370,7 @@ export class Fetcher {
   #send(link: BrokerLink, fetch: InFlightFetch): void {
     const sentMs = this.#cluster.ports.clock.wallTimeMs()
     const failed = (error: Error): void => {
-      if (fetch.guessedOffset === null) this.#responses.requestFailed(fetch.requested, error)
+      if (fetch.guessedOffset === null) this.responses.requestFailed(fetch.requested, error)
       // Ignore the failure of a pipelined fetch, whose offset was guessed. An ordinary fetch follows, and reports the error if it
       // persists.
       else fetch.requested[0]!.partition.guess.forget()
@@ -416,7 +401,7 @@ export class Fetcher {
     this.#buffer.measure(this.#partitions)
     // A broker returns the first batch whatever its size, also to a fetch that has borrowed no memory.
     const mayBorrow = fetch.reservedBytes > 0 || this.#buffer.spareBytes > 0
-    this.#responses.apply(response, fetch, link, sentMs, mayBorrow ? Infinity : this.#buffer.shareBytes)
+    this.responses.apply(response, fetch, link, sentMs, mayBorrow ? Infinity : this.#buffer.shareBytes)
     const hasRecords = response.responses.some(({ partitions }) =>
       partitions.some((one) => one.records?.length),
     )
@@ -434,10 +419,10 @@ export class Fetcher {
 
   /**
    * Removes a completed or abandoned fetch from its link. Returns false if its response must be ignored, for example
-   * because the fetch was abandoned earlier or the fetcher is closed.
+   * because the fetch was abandoned earlier.
    */
   #removeInFlight(link: BrokerLink, fetch = this.#inFlight.get(link)!): boolean {
-    if (fetch.isDropped || this.#isClosed) return false
+    if (fetch.isDropped) return false
     fetch.isDropped = true
     const first = this.#inFlight.get(link)!
     if (first !== fetch) {

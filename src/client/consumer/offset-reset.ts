@@ -7,8 +7,9 @@
  * offset that skips nothing.
  */
 import type { Logger } from '../../env/index.ts'
-import { nameOf, UNKNOWN, fetchLocation, type AssignedPartition } from './assigned-partition.ts'
+import { UNKNOWN, fetchLocation, type AssignedPartition } from './assigned-partition.ts'
 import { ClientError } from '../client-error.ts'
+import { nameOf } from '../cluster/leader-calls.ts'
 import type { ConsumerConfig } from './consumer-options.ts'
 
 type OnOutOfRange = ConsumerConfig<never, never>['onOutOfRange']
@@ -47,27 +48,17 @@ export function handleOutOfRange(
   logger: Logger,
 ): void {
   partition.highWatermark = UNKNOWN
-  const { fetchOffset } = partition
   if (onOutOfRange !== 'error') {
-    const fields = {
-      topic: partition.topic,
-      partition: partition.partition,
-      offset: fetchOffset,
-      to: onOutOfRange,
-    }
     logger.warn('Cannot fetch from the current position: the offset is out of range', {
       event: 'client.offset_out_of_range',
-      ...fields,
+      ...fetchLocation(partition),
+      to: onOutOfRange,
     })
     partition.seek(onOutOfRange, true)
     return
   }
   const start = logStartOffset >= 0 ? ` (the log starts at ${logStartOffset})` : ''
-  partition.error = new ClientError(
-    'OFFSET_OUT_OF_RANGE',
-    `Cannot read ${nameOf(partition)} at offset ${fetchOffset}: the offset is out of range${start}; seek, or set onOutOfRange`,
-    fetchLocation(partition),
-  )
+  stop(partition, 'OFFSET_OUT_OF_RANGE', `the offset is out of range${start}; seek, or set onOutOfRange`)
 }
 
 /**
@@ -87,11 +78,8 @@ export function handleTruncation(
     partition.seek(Math.min(endOffset, unfinishedOffset, partition.position), true)
     return
   }
-  partition.error = new ClientError(
-    'CLIENT_LOG_TRUNCATED',
-    `Cannot read ${nameOf(partition)} at offset ${partition.fetchOffset}: the log was truncated at ${endOffset} and the records read after that are lost; seek to continue`,
-    fetchLocation(partition),
-  )
+  const cause = `the log was truncated at ${endOffset} and the records read after that are lost; seek to continue`
+  stop(partition, 'CLIENT_LOG_TRUNCATED', cause)
 }
 
 /**
@@ -115,9 +103,11 @@ export function handleTopicRecreated(
     partition.seek('beginning', true)
     return
   }
-  partition.error = new ClientError(
-    'CLIENT_LOG_TRUNCATED',
-    `Cannot read ${nameOf(partition)} at offset ${partition.fetchOffset}: the topic was deleted and recreated; seek to its beginning to continue`,
-    fetchLocation(partition),
-  )
+  const cause = 'the topic was deleted and recreated; seek to its beginning to continue'
+  stop(partition, 'CLIENT_LOG_TRUNCATED', cause)
+}
+
+function stop(partition: AssignedPartition, code: ClientError['code'], cause: string): void {
+  const message = `Cannot read ${nameOf(partition)} at offset ${partition.fetchOffset}: ${cause}`
+  partition.error = new ClientError(code, message, fetchLocation(partition))
 }

@@ -36,12 +36,12 @@ interface ResolverHost {
 }
 
 export class PositionResolver {
+  /** The running lookup of partitions and start offsets, which never rejects; null if there is none. */
+  attempt: Promise<void> | null = null
   readonly #cluster: Cluster
   readonly #config: ResolverConfig
   readonly #topics: TopicMatcher
   readonly #host: ResolverHost
-  /** The running lookup of partitions and start offsets, or null. */
-  #starting: Promise<void> | null = null
   #mustStartAgain = false
   /** Whether a seek or a new assignment has superseded the running lookup. An error of that lookup is then ignored. */
   #isStartOutdated = false
@@ -56,11 +56,6 @@ export class PositionResolver {
     this.#config = config
     this.#topics = topics
     this.#host = host
-  }
-
-  /** The running lookup, which never rejects; null if there is none. */
-  get attempt(): Promise<void> | null {
-    return this.#starting
   }
 
   throwIfFailed(): void {
@@ -80,7 +75,7 @@ export class PositionResolver {
   metadataChanged(): void {
     // Keep the topics in the metadata cache, even while nothing is fetched.
     for (const { topic } of this.#host.partitions()) this.#cluster.findTopic(topic)
-    if (this.#hasFoundTopics && this.#starting === null && this.#newPartitions().length > 0) this.start()
+    if (this.#hasFoundTopics && this.attempt === null && this.#newPartitions().length > 0) this.start()
     this.learnTopicIds()
     this.#host.fetcher.schedule()
   }
@@ -97,7 +92,7 @@ export class PositionResolver {
       const isWaiting = one.topicId === null && one.fetchOffset > 0 && (one.isPaused || hasFailed(one))
       if (isWaiting && !this.#checkedOrigins.has(one.origin)) origins.set(one, one.origin)
     }
-    if (origins.size === 0 || this.#starting !== null || this.#host.signal.aborted) return
+    if (origins.size === 0 || this.attempt !== null || this.#host.signal.aborted) return
     for (const origin of origins.values()) this.#checkedOrigins.add(origin)
     const onUpdated = (): void => {
       for (const [one, origin] of origins) {
@@ -123,26 +118,26 @@ export class PositionResolver {
 
   /** Starts a new lookup after a seek or a new assignment. An error of the running lookup is ignored. */
   restart(): void {
-    this.#isStartOutdated = this.#starting !== null
+    this.#isStartOutdated = this.attempt !== null
     this.start()
   }
 
   /** Starts a background lookup of the unknown partitions and offsets. If one is running, another follows it. */
   start(): void {
     if (this.#host.signal.aborted) return
-    if (this.#starting !== null) {
+    if (this.attempt !== null) {
       this.#mustStartAgain = true
       return
     }
     this.#startError = null
     this.#isStartErrorReported = false
     this.#mustStartAgain = false
-    this.#starting = this.#findStarts()
+    this.attempt = this.#findStarts()
       .catch((thrown: unknown) => {
         if (!this.#isStartOutdated) this.#startError = toError(thrown)
       })
       .finally(() => {
-        this.#starting = null
+        this.attempt = null
         this.#isStartOutdated = false
         if (this.#mustStartAgain && this.#startError === null) this.start()
         this.#host.fetcher.assign(this.#host.partitions())

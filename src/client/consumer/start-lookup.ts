@@ -97,13 +97,6 @@ function findMissingPartitionError(
 }
 
 function queryFor({ topic, partition }: TopicPartition, start: StartPosition): OffsetQuery {
-  const timestamp =
-    start === 'beginning'
-      ? EARLIEST
-      : start === 'end'
-        ? LATEST
-        : typeof start === 'object'
-          ? millisecondsOf(start)
-          : LATEST
-  return { topic, partition, timestamp }
+  if (typeof start === 'object') return { topic, partition, timestamp: millisecondsOf(start) }
+  return { topic, partition, timestamp: start === 'beginning' ? EARLIEST : LATEST }
 }

@@ -9,7 +9,8 @@ import { BATCH_HEADER_BYTES, batchSizeAt, lastOffsetAt, recordCountAt } from '..
 import { ClientError } from '../client-error.ts'
 import { askAnyBroker } from '../cluster/any-broker.ts'
 import type { Cluster } from '../cluster/cluster.ts'
-import { fetchLocation, nameOf, type AssignedPartition } from '../consumer/assigned-partition.ts'
+import { nameOf } from '../cluster/leader-calls.ts'
+import { fetchLocation, type AssignedPartition } from '../consumer/assigned-partition.ts'
 import type { FetchGuard, PartitionResponse } from '../consumer/fetch-responses.ts'
 
 /** The resource type in DescribeConfigs. */

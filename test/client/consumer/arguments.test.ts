@@ -90,3 +90,11 @@ it('commits offset 2^63 - 1, and a member resets from it', async () => {
   const consumer = client.consumer({ group: 'g', topics: ['t'], onOutOfRange: 'beginning' })
   expect((await first(consumer)).offset).toBe(0)
 })
+
+it.each(['assign', 'assignMore'])('keeps the assignment if %s gets an invalid position', async (method) => {
+  const consumer = client.consumer()
+  consumer.assign([{ ...place, from: 1 }])
+  expect(() => consumer[method]([{ ...place, from: -5 }])).toThrow('Cannot read from -5')
+  expect(consumer.assignment).toEqual([place])
+  expect((await first(consumer)).offset).toBe(1)
+})
