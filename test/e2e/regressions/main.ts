@@ -16,8 +16,6 @@ const PROGRAMS_PER_PROCESS = 25
 const PROCESS_MS_MAX = 900_000
 /** With the run that raised the suspicion, chance alone shows a result in every pair at most once in 4,096 times. */
 const REAL_TIME_ROUNDS = 5
-/** Up to 0.7.0 a throttle outlasts the removal of its quota, so such a baseline stores its overtaken records only this much later. */
-const LONG_SETTLE_MS = 120_000
 /** On one thread, a single collection frees dead buffers. The larger spaces make unplanned collections rare. */
 const NODE_FLAGS = [
   '--expose-gc',
@@ -69,22 +67,14 @@ if (failedSeeds.size > 0) {
 async function judgeAlone(seed: number): Promise<void> {
   const program = generateProgram(seed)
   if (isReplay) console.log(JSON.stringify(program, null, 2))
-  const runPair = async (settleMs?: number) => {
-    const [[before = CRASHED], [after = CRASHED]] = await runOnBoth([seed], settleMs)
+  const runPair = async () => {
+    const [[before = CRASHED], [after = CRASHED]] = await runOnBoth([seed])
     const keys = Object.keys({ ...before.numbers, ...after.numbers }).sort()
     const row = (key: string) => ({ baseline: before.numbers[key] ?? 0, candidate: after.numbers[key] ?? 0 })
     if (isReplay) console.table(Object.fromEntries(keys.map((key) => [key, row(key)])))
     return [before, after] as const
   }
-  let findings = await confirmFindings(program.kind === 'raw' ? REAL_TIME_ROUNDS : 1, runPair)
-  if (program.kind === 'raw' && findings.some(({ measure }) => measure === 'overtaken')) {
-    const [before, after] = await runPair(LONG_SETTLE_MS)
-    const settled = new Set(compareResults(before, after).map(({ key }) => key))
-    const hasEnded = before !== CRASHED && after !== CRASHED
-    if (hasEnded)
-      findings = findings.filter(({ key, measure }) => measure !== 'overtaken' || settled.has(key))
-  }
-  for (const finding of findings) {
+  for (const finding of await confirmFindings(program.kind === 'raw' ? REAL_TIME_ROUNDS : 1, runPair)) {
     const change = findChange(changes, program, finding)
     const verdict = change === null ? 'FAILED' : `accepted (${change.reason})`
     console.log(`  seed ${seed} (${program.kind}) ${verdict}: ${finding.text}`)
@@ -92,15 +82,14 @@ async function judgeAlone(seed: number): Promise<void> {
   }
 }
 
-function runOnBoth(seeds: readonly number[], settleMs?: number): Promise<[Results[], Results[]]> {
-  return Promise.all([runPrograms(baseline, seeds, settleMs), runPrograms(candidate, seeds, settleMs)])
+function runOnBoth(seeds: readonly number[]): Promise<[Results[], Results[]]> {
+  return Promise.all([runPrograms(baseline, seeds), runPrograms(candidate, seeds)])
 }
 
 /** @returns The results of the programs that ended. */
-async function runPrograms(root: string, seeds: readonly number[], settleMs?: number): Promise<Results[]> {
+async function runPrograms(root: string, seeds: readonly number[]): Promise<Results[]> {
   const command = [...NODE_FLAGS, join(import.meta.dirname, 'child.js'), root, ...seeds.map(String)]
   const { stdout } = await run(process.execPath, command, {
-    env: { ...process.env, SETTLE_MS: settleMs?.toString() },
     timeout: PROCESS_MS_MAX,
     killSignal: 'SIGKILL',
   }).catch((error: Error & { stdout: string }) => {

@@ -14,7 +14,7 @@ type Raw = ProgramOf<'raw'>
 
 const PRODUCE_VERSION = 9
 /** The time that the broker gets, without quotas, to store what abandoned connections have left behind. */
-const SETTLE_MS = Number(process.env['SETTLE_MS'] ?? 3000)
+const SETTLE_MS = 3000
 const POLL_MS = 20
 const BUFFER_BYTES = 1024 * 1024
 const LIMITS = { timeoutMs: 60_000, messageBytesMax: BUFFER_BYTES, sendHighWaterBytes: BUFFER_BYTES }
