@@ -11,7 +11,7 @@ import { findCommand } from './server-process.ts'
 
 const KAFKA_VERSION = '4.3.0'
 /** BullMQ, and its drivers for Redis and PostgreSQL. */
-const BULLMQ_PACKAGES = ['bullmq@6.9.0', 'ioredis', 'pg']
+const BULLMQ_PACKAGES = ['bullmq@6.9.14', 'ioredis', 'pg']
 
 /** In the folder of packages. */
 export const KAFKA_JARS = `kafka-${KAFKA_VERSION}-jars`
