@@ -13,7 +13,11 @@ import { ClientError } from '../client-error.ts'
 
 /** The most reads of each API in flight on the connection, and the most writes at the start of a burst. */
 const IN_FLIGHT_MAX = 16
-/** More writes may be in flight while each takes at most this many times as long as the burst's quickest. That fills a long link. */
+/**
+ * More writes may be in flight while each takes at most this many times as long as the quickest. That fills a long link. A slower write
+ * is not replaced, so the connection empties if all are slow. The quickest is then measured again, because only a write with none
+ * ahead of it tells a link that has become slow from a broker that is busy.
+ */
 const QUEUEING_FACTOR = 4
 /** How long a read waits for the second connection before it stays on the first, in ms. */
 const MOVE_MS = 1000
@@ -108,8 +112,9 @@ export class CallLanes {
       const response = await call.send(null, call.timeoutMs)
       const tookMs = this.#clock.monotonicMs() - startMs
       this.#quickestMs = Math.min(this.#quickestMs, tookMs)
-      const grows = this.#waiting.count > 0 && tookMs <= QUEUEING_FACTOR * this.#quickestMs
-      this.#writesMax = Math.max(IN_FLIGHT_MAX, this.#writesMax + (grows ? 1 : -1))
+      if (tookMs > QUEUEING_FACTOR * this.#quickestMs) this.#writesMax--
+      else if (this.#waiting.count > 0) this.#writesMax++
+      else if (this.#writesMax > IN_FLIGHT_MAX) this.#writesMax--
       return response
     } finally {
       this.#leave()
@@ -142,8 +147,8 @@ export class CallLanes {
 
   #leave(): void {
     this.#writeCount--
+    if (this.#writeCount === 0) [this.#writesMax, this.#quickestMs] = [IN_FLIGHT_MAX, Infinity]
     while (this.#writeCount < this.#writesMax && this.#waiting.count > 0)
       if (this.#waiting.shift()!()) this.#writeCount++
-    if (this.#writeCount === 0) [this.#writesMax, this.#quickestMs] = [IN_FLIGHT_MAX, Infinity]
   }
 }

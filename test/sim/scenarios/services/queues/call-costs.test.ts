@@ -150,6 +150,49 @@ describe('a burst of calls', () => {
     expect(await world.run(moving, { limitMs: 6000 })).toHaveLength(1000)
   })
 
+  it.each([[[150]], [[2, 3, 5, 8, 12, 18, 27, 40, 60, 90, 150]]])(
+    'fills a link whose delay rises to %j ms during the writes',
+    async (delaysMs) => {
+      const { world, client } = await start({ count: 2600 })
+      let endedCount = 0
+      const moving = many(2600, (index) =>
+        client
+          .admin()
+          .runJobNow('q', place(index))
+          .then(() => endedCount++),
+      )
+      for (const [step, ms] of delaysMs.entries()) {
+        await world.run(() => endedCount > 40 * (step + 1))
+        world.delay([world.broker(1).name], ['app'], [ms, ms])
+      }
+      expect(await world.run(moving, { limitMs: 10_000 })).toHaveLength(2600)
+    },
+  )
+
+  it('keeps few writes ahead of a send if the broker is slow, and after it has stalled', async () => {
+    const { world, client, jobs } = await start({ count: 2000 })
+    await world.run(jobs.add('first'))
+    world.broker(1).slowDisk({ readMs: [0, 0], writeMs: [0, 0], syncMs: [5, 5] })
+    let endedCount = 0
+    const moving = many(2000, (index) =>
+      client
+        .admin()
+        .cancelJob('q', place(index), { timeoutMs: 120_000 })
+        .then(() => endedCount++),
+    )
+    for (const stallMs of [0, 300, 1000, 3000]) {
+      world.broker(1).pause()
+      await world.clock.advance(stallMs)
+      world.broker(1).resume()
+      const resumedCount = endedCount
+      await world.run(() => endedCount > resumedCount + 300)
+      const before = endedCount
+      await world.run(jobs.add('urgent'))
+      expect(endedCount - before, `after ${stallMs} ms`).toBeLessThan(40)
+    }
+    await world.run(moving)
+  })
+
   it('takes about one round trip after the link has become slow', async () => {
     const { world, client } = await start({ count: 1 })
     const call = () => client.admin().listOffsets([{ topic: 'q', partition: 0, at: 'latest' }])
