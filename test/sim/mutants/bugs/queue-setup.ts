@@ -14,7 +14,7 @@ export const QUEUE_SETUP_BUGS: readonly PlantedBug[] = [
     what: 'a deletion removes the settings of a queue, and leaves its group',
     breaks: ['J19'],
     scenarios: [],
-    catcher: catcher('setup-races.slow', 'J19, J20'),
+    catcher: catcher('queue-setup', 'J19: leaves no group'),
   },
   {
     id: 'worker-creates-group',

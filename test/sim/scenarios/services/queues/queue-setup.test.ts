@@ -213,6 +213,13 @@ describe('a deleted queue whose topic stays', () => {
     }
   })
 
+  it('J19: leaves no group that a worker could join without the settings', async () => {
+    const world = await start()
+    const { run, admin } = world
+    await run((await finish(world)).destroy())
+    expect(await run(admin.listGroups())).toEqual([])
+  })
+
   it('is refused by the command while a job is unfinished', async () => {
     const world = await start()
     await world.run(
