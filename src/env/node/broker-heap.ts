@@ -54,8 +54,6 @@ let youngBytesAtCheck = 0
 export function tuneBrokerHeap(): void {
   Buffer.allocUnsafeSlow(LARGEST_BLOCK_BYTES)
   setFlagsFromString(`--heap-growing-percent=${GROWTH_PERCENT}`)
-  // Set the young generation's growth factor again whenever a worker thread starts, because up to Node 22 that resets it.
-  if (growthFactor === null) process.on('worker', (worker) => worker.once('online', applyGrowthFactor))
   setGrowthFactor(1)
   // Collect on one thread: on busy cores, waiting for the helper threads takes longer than the collection (up to 9 ms).
   setFlagsFromString('--no-parallel-scavenge')
@@ -100,10 +98,6 @@ function limitYoungGeneration(): void {
 function setGrowthFactor(factor: number): void {
   if (factor === growthFactor) return
   growthFactor = factor
-  applyGrowthFactor()
+  setFlagsFromString(`--semi-space-growth-factor=${factor}`)
   if (factor > 1) setTimeout(setGrowthFactor, GROWTH_WINDOW_MS, 1).unref()
-}
-
-function applyGrowthFactor(): void {
-  setFlagsFromString(`--semi-space-growth-factor=${growthFactor}`)
 }

@@ -45,7 +45,7 @@ export function openHttpFrontEnd(
   const { httpIdleMs = options.limits.idleMs } = options
   const serverOptions = {
     IncomingMessage: DetachableRequest,
-    // Tell Node which requests to treat as upgrades. This is the documented way to decline an upgrade, but Node 20 ignores it.
+    // The documented way to choose upgrades. It decides if Node ignores the `upgrade` of DetachableRequest.
     shouldUpgradeCallback: (request: IncomingMessage) => asksForWebSocket(request) || isDetached(request),
     maxHeaderSize: HEAD_BYTES_MAX,
     headersTimeout: handshakeMs,

@@ -2,10 +2,9 @@
  * A worker thread that starts with its first job and exits when idle, because WebAssembly memory never shrinks otherwise. It
  * keeps the process alive only while a job runs.
  */
-import { parentPort, Worker, workerData } from 'node:worker_threads'
+import { parentPort, Worker } from 'node:worker_threads'
 import { assert } from '../../base/assert.ts'
 import { WorkerLimitError, WorkerStarvedError, type WorkerThread } from '../worker.ts'
-import { ownThreadId, threadCpuMs } from './thread-cpu.ts'
 
 const IDLE_MS = 30_000
 const CPU_CHECK_MS = 100
@@ -23,8 +22,6 @@ export class NodeWorker implements WorkerThread {
   readonly #locate: () => URL
   #worker: Worker | null = null
   #job: { readonly resolve: (result: unknown) => void; readonly reject: (error: Error) => void } | null = null
-  /** Shared with the thread, which writes its ID once it has loaded; -1 until then. */
-  #threadId: Int32Array = new Int32Array(1)
   #idleTimer: NodeJS.Timeout | undefined
 
   /** @param locate - Returns the thread's module, which calls `serveJobs`. */
@@ -56,16 +53,22 @@ export class NodeWorker implements WorkerThread {
   }
 
   #watch(worker: Worker, { cpuMs, timeoutMs }: JobLimits): NodeJS.Timeout {
-    const measure = (): number => {
-      const id = Atomics.load(this.#threadId, 0)
-      return id < 0 ? NaN : threadCpuMs(id)
-    }
+    let startMs: number | undefined
+    let usedMs = 0
+    // The thread itself takes the reading, so no check waits for one. It fails only if the thread has ended, which `exit` reports.
+    const measure = (): void =>
+      void worker.cpuUsage().then(
+        ({ user, system }) => {
+          const totalMs = (user + system) / 1000
+          usedMs = totalMs - (startMs ??= totalMs)
+        },
+        () => undefined,
+      )
     const deadlineMs = performance.now() + timeoutMs
-    let startMs = measure()
+    measure()
     return setInterval(() => {
-      if (Number.isNaN(startMs)) startMs = measure()
-      const isOverLimit = measure() - startMs > cpuMs
-      if (!isOverLimit && performance.now() < deadlineMs) return
+      const isOverLimit = usedMs > cpuMs
+      if (!isOverLimit && performance.now() < deadlineMs) return measure()
       this.#worker = null
       void worker.terminate()
       this.#job?.reject(
@@ -77,10 +80,9 @@ export class NodeWorker implements WorkerThread {
   }
 
   #start(): Worker {
-    this.#threadId = new Int32Array(new SharedArrayBuffer(4)).fill(-1)
     // Start the worker without the process's Node flags: flags such as --input-type do not apply to its module.
     const resourceLimits = this.#limits === undefined ? {} : { maxOldGenerationSizeMb: this.#limits.heapMiB }
-    const worker = new Worker(this.#locate(), { execArgv: [], resourceLimits, workerData: this.#threadId })
+    const worker = new Worker(this.#locate(), { execArgv: [], resourceLimits })
     const fail = (error: Error): void => {
       if (this.#worker !== worker) return
       this.#worker = null
@@ -101,7 +103,6 @@ export class NodeWorker implements WorkerThread {
 
 /** Handles jobs inside the worker thread. */
 export function serveJobs(handle: (job: unknown) => Promise<unknown>): void {
-  if (workerData instanceof Int32Array) Atomics.store(workerData, 0, ownThreadId())
   parentPort?.on('message', (job: unknown) => {
     handle(job).then(
       (result) => parentPort?.postMessage(result),
