@@ -6,8 +6,9 @@
 import { minOf } from '../base/arrays.ts'
 import type { Client, DeadLetter, DeadLetterOptions, QueueOffset } from '../client.ts'
 import { Admin } from '../client/admin/admin.ts'
+import { deadLettersAmong } from '../client/admin/admin-dead-letters.ts'
 import { pendingRanges } from '../client/admin/dead-letter-ranges.ts'
-import { readRecordAt } from '../client/admin/records-at.ts'
+import { readBatchesAt, readRecordAt } from '../client/admin/records-at.ts'
 import { outcomeTopic } from '../queue-model/queue-topics.ts'
 import { OUTCOME_PARTITION } from '../records/job-outcomes.ts'
 import { DEDUPLICATION_ID_HEADER } from '../records/record-ids.ts'
@@ -54,6 +55,16 @@ export interface Tally {
   readonly selection: Pick<DeadLetterOptions, 'only' | 'upTo'>
 }
 
+/** What one fetch shows about the place of a job's dead letter. */
+interface Probe {
+  readonly letter: DeadLetter | null
+  /** It has the dead letter of a later job of the same partition. */
+  readonly isPast: boolean
+  /** It was written too long after the job's outcome. */
+  readonly isLate: boolean
+  readonly nextOffset: number
+}
+
 export interface ErrorCount {
   readonly error: string
   readonly count: number
@@ -67,6 +78,8 @@ const STEP_BYTES = 16 * 2 ** 20
 const STEP_LETTERS = { first: 101, max: 2000 }
 /** How long after its outcome a dead letter is normally written, at most, in ms. */
 const COPY_MS = 60_000
+/** The size of a fetch in the search for one dead letter. A leader writes batches of up to this size. */
+const PROBE_BYTES = 262_144
 /** The most distinct errors to count. A limit is needed because errors that contain an ID are all different. */
 const ERRORS_MAX = 1000
 
@@ -146,7 +159,11 @@ export async function* searchNewestDeadLetters(
   yield found()
 }
 
-/** Finds the dead letter of a job, searching from the newest. Null if it has none, or that was redriven or discarded. */
+/**
+ * Finds the dead letter of a job: by the time of its outcome, or else searching from the newest.
+ *
+ * @returns Null if it has none, or that was redriven or discarded.
+ */
 export async function findDeadLetter(
   client: Client,
   queue: { readonly groupId: string; readonly topic: string },
@@ -156,45 +173,71 @@ export async function findDeadLetter(
 ): Promise<DeadLetter | null> {
   const near =
     outcomeOffset < 0 ? null : await findAfterOutcome(client, queue, origin, outcomeOffset, options)
-  if (near !== null) return near
+  if (near !== null) {
+    const { partition, offset } = near
+    const ranges = await pendingRanges(Admin.requestsOf(client.admin()), queue.groupId, queue.topic, options)
+    const range = ranges.find((one) => one.partition === partition)
+    return range !== undefined && offset >= range.startOffset && !range.handled.has(offset)
+      ? detached(near)
+      : null
+  }
   const search = { ...options, text: '', origin, limit: 1 }
   for await (const { rows } of searchNewestDeadLetters(client, queue, search, []))
     if (rows.length > 0) return rows[0]!
   return null
 }
 
-/** A leader writes a job's dead letter just after its outcome, so this reads only from the outcome's time on. */
+/**
+ * Finds a job's dead letter, even a handled one. A leader writes the outcomes of the jobs that have failed together, and then their
+ * dead letters, in the order of the jobs' offsets and to one partition. So this bisects from the outcome's time on, with steps that
+ * double. Later failures can have lower offsets and mislead it, in which case it reads on from that time.
+ */
 async function findAfterOutcome(
   client: Client,
   { groupId, topic }: { readonly groupId: string; readonly topic: string },
   origin: QueueOffset,
-  offset: number,
+  outcomeOffset: number,
   options: ReadOptions,
 ): Promise<DeadLetter | null> {
   const admin = client.admin()
   const requests = Admin.requestsOf(admin)
-  const place = { topic: outcomeTopic(groupId), partition: OUTCOME_PARTITION, offset }
-  const at = (await readRecordAt(requests, place, options))?.timestamp
-  if (at === undefined) return null
-  const ranges = await pendingRanges(requests, groupId, topic, options)
-  const starts = await admin.listOffsets(
-    ranges.map(({ partition }) => ({ topic, partition, at: { timestamp: at } })),
+  const outcome = { topic: outcomeTopic(groupId), partition: OUTCOME_PARTITION, offset: outcomeOffset }
+  const timestamp = (await readRecordAt(requests, outcome, options))?.timestamp
+  if (timestamp === undefined) return null
+  const [described] = await admin.describeTopics([topic], options)
+  const place = { topic, partition: origin.partition % described!.partitions.length }
+  const [first, latest] = await admin.listOffsets(
+    [
+      { ...place, at: { timestamp } },
+      { ...place, at: 'latest' },
+    ],
     options,
   )
-  const lines = ranges.map(({ partition, endOffset }, index) => ({
-    after: { partition, offset: (starts[index]!.offset ?? endOffset) - 1 },
-    endOffset,
-    count: STEP_LETTERS.first,
-  }))
-  // The partitions take turns, because only one has the letter.
-  for (const { after, endOffset, count } of lines) {
-    if (after.offset + 1 >= endOffset) continue
-    const last = { ...after, offset: Math.min(after.offset + count, endOffset - 1) }
-    const letters = await admin.listDeadLetters(groupId, { ...options, after, upTo: [last], limit: count })
-    const letter = letters.find((one) => placeText(one.origin) === placeText(origin))
-    if (letter !== undefined) return detached(letter)
-    if ((letters.at(-1)?.timestamp ?? at) < at + COPY_MS)
-      lines.push({ after: last, endOffset, count: nextStepCount(letters) })
+  const endOffset = latest!.offset ?? 0
+  const startOffset = first!.offset ?? endOffset
+  const probe = async (offset: number): Promise<Probe> => {
+    const read = await readBatchesAt(requests, { ...place, offset }, PROBE_BYTES, options)
+    const letters = deadLettersAmong(read.records, groupId).filter(
+      (one) => one.origin.topic === origin.topic && one.origin.partition === origin.partition,
+    )
+    return {
+      letter: letters.find((one) => one.origin.offset === origin.offset) ?? null,
+      isPast: letters.some((one) => one.origin.offset > origin.offset),
+      isLate: (read.records.at(-1)?.timestamp ?? 0) > (first!.timestamp ?? timestamp) + COPY_MS,
+      nextOffset: read.endOffset,
+    }
+  }
+  for (let [low, high] = [startOffset, endOffset]; low < high;) {
+    const offset = low + Math.min(low - startOffset, Math.floor((high - low) / 2))
+    const { letter, isPast, isLate, nextOffset } = await probe(offset)
+    if (letter !== null) return letter
+    if (isPast || isLate) high = offset
+    else low = nextOffset
+  }
+  for (let offset = startOffset; offset < endOffset;) {
+    const { letter, isLate, nextOffset } = await probe(offset)
+    if (letter !== null || isLate) return letter
+    offset = nextOffset
   }
   return null
 }

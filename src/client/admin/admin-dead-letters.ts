@@ -426,6 +426,11 @@ async function findRecord(
   return null
 }
 
+/** The queue's dead letters among some records, whether they were handled or not. */
+export function deadLettersAmong(records: readonly ConsumerRecord[], groupId: string): DeadLetter[] {
+  return records.flatMap((record) => deadLetterOf(record, groupId) ?? []).map(withoutChecksum)
+}
+
 /** Parses a dead letter. Returns null if the record is not a dead letter of this queue. */
 function deadLetterOf(record: ConsumerRecord, groupId: string): Letter | null {
   // Use the last header of each name, because the broker appends its headers after those of the original record.

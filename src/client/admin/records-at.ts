@@ -2,6 +2,7 @@
  * Reads the records at given offsets, also those of open and aborted transactions. It uses a connection that stays open, and
  * downloads little more than the batches of those records. Control plane.
  */
+import { pushAll } from '../../base/arrays.ts'
 import { groupBy } from '../../base/group-by.ts'
 import { errorCode } from '../../protocol/errors.ts'
 import { CodecSet } from '../../records/compression/codec-set.ts'
@@ -44,18 +45,29 @@ export async function* readRecordsAt(
       while ((some[index]?.offset ?? Infinity) < endOffset) wanted.add(some[index++]!.offset)
       if (typeof fetched === 'number') continue
       recordBytes = fetched.size / (endOffset - fetched.epochs[0]!.offset)
-      const lastOffset = some[index - 1]!.offset
-      while (!fetched.isRead && fetched.nextOffset <= lastOffset) {
-        const codec = fetched.findMissingCodec(codecs)
-        if (codec !== null)
-          await codecs.load(codec).catch((thrown: unknown) => {
-            throw codecError(`Cannot decompress records of ${topic}-${partition}`, toError(thrown), place)
-          })
-        const records = fetched.read(RAW, codecs, lastOffset + 1 - fetched.nextOffset)
+      for await (const records of decode(fetched, place, some[index - 1]!.offset + 1))
         yield* records.filter(({ offset }) => wanted.has(offset))
-      }
     }
   }
+}
+
+/**
+ * Reads the whole batches from a place on that fit into `maxBytes`, and at least one.
+ *
+ * @returns Their records, and the offset after them, which is Infinity at the end of the log.
+ */
+export async function readBatchesAt(
+  requests: AdminRequests,
+  place: QueueOffset,
+  maxBytes: number,
+  options: AdminOptions,
+): Promise<{ records: ConsumerRecord[]; endOffset: number }> {
+  const fetched = await fetchAt(requests, place, maxBytes, options)
+  if (typeof fetched === 'number') return { records: [], endOffset: fetched }
+  const endOffset = fetched.nextFetchOffset
+  const records: ConsumerRecord[] = []
+  for await (const part of decode(fetched, place, endOffset)) pushAll(records, part)
+  return { records, endOffset }
 }
 
 export async function readRecordAt(
@@ -65,6 +77,25 @@ export async function readRecordAt(
 ): Promise<ConsumerRecord | null> {
   for await (const record of readRecordsAt(requests, [place], options)) return record
   return null
+}
+
+async function* decode(
+  fetched: FetchedChunk,
+  place: QueueOffset,
+  endOffset: number,
+): AsyncGenerator<ConsumerRecord[]> {
+  while (!fetched.isRead && fetched.nextOffset < endOffset) {
+    const codec = fetched.findMissingCodec(codecs)
+    if (codec !== null)
+      await codecs.load(codec).catch((thrown: unknown) => {
+        throw codecError(
+          `Cannot decompress records of ${place.topic}-${place.partition}`,
+          toError(thrown),
+          place,
+        )
+      })
+    yield fetched.read(RAW, codecs, endOffset - fetched.nextOffset)
+  }
 }
 
 /** The size of a fetch from the place at `index`. A broker always returns one whole batch. */
