@@ -3,7 +3,7 @@ import { Command } from 'commander'
 import type { Client, QueueDescription } from '../../src/index.ts'
 import { namesOf, queueTopics } from '../../src/queue-model/queue-topics.ts'
 import { millraceCommand, nameOrPlaceholder } from '../../src/base/shell-command.ts'
-import { deleteIdleQueue } from '../../src/transfer/queue-commands.ts'
+import { deleteIdleQueue, destroyQueues } from '../../src/transfer/queue-commands.ts'
 import { addConnectOptions, withClient, type ConnectOptions } from '../connect.ts'
 import type { Context } from '../context.ts'
 import { requireConfirmation, yesOption } from '../terminal/confirm.ts'
@@ -32,7 +32,12 @@ export function deleteCommand(context: Context): Command {
     .addOption(yesOption())
   return addConnectOptions(command).action((groupIds: string[], options: DeleteOptions) =>
     options.withData === true
-      ? withClient(context, options, (client) => destroyQueues(context, client, groupIds, options), 'nothing')
+      ? withClient(
+          context,
+          options,
+          (client) => deleteWithData(context, client, groupIds, options),
+          'nothing',
+        )
       : withClient(context, options, (client) => deleteQueues(context, client, groupIds, options)),
   )
 }
@@ -64,7 +69,7 @@ async function deleteQueues(
   }
 }
 
-async function destroyQueues(
+async function deleteWithData(
   context: Context,
   client: Client,
   groupIds: readonly string[],
@@ -88,9 +93,8 @@ async function destroyQueues(
   }
   const effect = `This deletes ${counted(names.length, 'queue')} (${names.join(', ')}) with ${counted(depth, 'unfinished record')}, including topics and dead letters`
   await requireConfirmation(context, options, { action: 'delete queues', effect })
-  for (const name of names) {
-    const { deletedTopics, keptTopics } = await client.jobs(name).destroy()
-    await context.out.line(`Deleted queue ${printable(name)}`)
+  for await (const { groupId, deletedTopics, keptTopics } of destroyQueues(client, names)) {
+    await context.out.line(`Deleted queue ${printable(groupId)}`)
     for (const topic of deletedTopics) await context.out.line(`Deleted topic ${topic}`)
     for (const { topic, reason, command } of keptTopics)
       await context.err.note(

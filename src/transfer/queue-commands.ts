@@ -1,6 +1,8 @@
 /** The changes of a queue that the command offers, and the client's API does not. */
 import { alterQueue, UnsupportedQueueError } from '../client/admin/alter-queue.ts'
 import type { Client } from '../client/client.ts'
+import { destroyQueue, GroupSurvey } from '../client/jobs/destroy-queue.ts'
+import type { DestroyedQueue } from '../client/jobs/jobs-types.ts'
 import { setUpWorker } from '../client/queue/worker-setup.ts'
 import { requestsOf } from './cluster-queries.ts'
 
@@ -27,4 +29,14 @@ export async function deleteIdleQueue(
     if (!validateOnly) await client.admin().deleteGroups([groupId])
     return false
   }
+}
+
+/** Deletes queues one after another, each as a handle's `destroy()` does. */
+export async function* destroyQueues(
+  client: Client,
+  groupIds: readonly string[],
+): AsyncGenerator<DestroyedQueue & { readonly groupId: string }> {
+  const [requests, survey] = [requestsOf(client), new GroupSurvey()]
+  for (const groupId of groupIds)
+    yield { groupId, ...(await destroyQueue({ requests, client, groupId, options: {} }, groupId, survey)) }
 }

@@ -46,6 +46,17 @@ export interface ScheduleAdmin {
 const REMOVALS_AT_ONCE = 256
 /** The settings of this many queues take about 140 kB of a response. */
 const QUEUES_PER_REQUEST = 100
+/** How long further deletions rely on a survey, in ms. A group that begins to use a topic within this time can go unnoticed. */
+const SURVEY_MS = 2000
+
+/** What consecutive deletions know about the groups. Without it, each would describe all groups again. */
+export class GroupSurvey {
+  kinds = new Map<string, GroupListing['kind']>()
+  /** The topics that each described group reads or writes to. */
+  readonly topics = new Map<string, string[]>()
+  /** On the monotonic clock. */
+  untilMs = -Infinity
+}
 
 type QueueTopics = ResponseOf<'AlterQueue'>['topics']
 
@@ -57,7 +68,11 @@ interface Call {
 }
 
 /** @param assumedTopic - The main topic, if the queue's positions are gone. */
-export async function destroyQueue(call: Call, assumedTopic = call.groupId): Promise<DestroyedQueue> {
+export async function destroyQueue(
+  call: Call,
+  assumedTopic = call.groupId,
+  survey = new GroupSurvey(),
+): Promise<DestroyedQueue> {
   const { requests, client, groupId, options } = call
   const attempted = `Cannot delete queue '${groupId}'`
   // An unmarked topic has the empty owner.
@@ -68,10 +83,16 @@ export async function destroyQueue(call: Call, assumedTopic = call.groupId): Pro
   }
   const isMillrace = await isMillraceCluster(requests, attempted, options)
   if (isMillrace) await checkRights(call, attempted)
-  const groups = await listGroups(requests, options)
-  const hasProgress = groups.some((each) => each.groupId === redriveGroupOf(groupId))
+  const { clock } = requests.cluster.ports
+  const isNewSurvey = clock.monotonicMs() >= survey.untilMs
+  if (isNewSurvey) {
+    survey.kinds = new Map((await listGroups(requests, options)).map((each) => [each.groupId, each.kind]))
+    survey.topics.clear()
+  }
+  const hasProgress = survey.kinds.has(redriveGroupOf(groupId))
   if (isMillrace && hasProgress) await checkRights({ ...call, groupId: redriveGroupOf(groupId) }, attempted)
-  const users = await findOtherUsers(call, groups, attempted)
+  const users = await findOtherUsers(call, survey, attempted)
+  if (isNewSurvey) survey.untilMs = clock.monotonicMs() + SURVEY_MS
   const schedules: ScheduleDescription[] = []
   const planned = isMillrace ? await destroy([...users.keys()], true) : []
   for (const { name: topic, isHeld, otherQueue } of planned)
@@ -92,6 +113,8 @@ export async function destroyQueue(call: Call, assumedTopic = call.groupId): Pro
   )
   const done = await (isMillrace ? destroy([...users.keys()], false) : destroyOnKafka(call, assumedTopic))
   if (hasProgress) await deleteProgress(call, isMillrace)
+  survey.kinds.delete(groupId)
+  survey.topics.delete(redriveGroupOf(groupId))
 
   // A repeated request no longer finds all the topics that the first has found.
   const topics = [...new Map([...planned, ...done].map((topic) => [topic.name, topic])).values()]
@@ -168,16 +191,15 @@ async function checkRights({ requests, groupId, options }: Call, attempted: stri
 /** Maps each topic that another group reads, or that another queue writes to, to one such group. */
 async function findOtherUsers(
   { requests, groupId, options }: Call,
-  groups: readonly GroupListing[],
+  { kinds, topics }: GroupSurvey,
   attempted: string,
 ): Promise<Map<string, string>> {
-  const kinds = new Map(groups.map((each) => [each.groupId, each.kind]))
   const others = [...kinds.keys()].filter((id) => id !== groupId && id !== redriveGroupOf(groupId))
-  const users = new Map<string, string>()
+  const unknown = others.filter((id) => !topics.has(id))
   await forEachGroup(
     requests,
     attempted,
-    others,
+    unknown,
     options,
     async (coordinator) => {
       const { groupId: id } = coordinator
@@ -187,19 +209,19 @@ async function findOtherUsers(
         ? await unlessMissing(describePartitions(requests, coordinator, options))
         : (await unlessMissing(readGroupOffsets(requests, coordinator, options, false)))?.offsets
       const assigned = group?.members.flatMap(({ assignment }) => assignment ?? []) ?? []
-      for (const { topic } of [...(positions ?? []), ...assigned]) users.set(topic, id)
+      topics.set(id, [...new Set([...(positions ?? []), ...assigned].map(({ topic }) => topic))])
     },
     ALL_MERGED,
   )
-  const queues = others
+  const queues = unknown
     .filter((id) => kinds.get(id) === 'share')
     .map((name) => ({ type: 'group', name }) as const)
   for (let index = 0; index < queues.length; index += QUEUES_PER_REQUEST) {
     const some = queues.slice(index, index + QUEUES_PER_REQUEST)
     for (const { name: id, configs } of await describeConfigs(requests, some, options))
-      for (const { name } of queueTopics(id, settingsOf(configs))) users.set(name, id)
+      for (const { name } of queueTopics(id, settingsOf(configs))) topics.get(id)!.push(name)
   }
-  return users
+  return new Map(others.flatMap((id) => topics.get(id)!.map((topic) => [topic, id] as const)))
 }
 
 /** @returns Undefined if the group or topic does not exist. */
