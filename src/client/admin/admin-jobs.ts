@@ -1,12 +1,14 @@
 /** Lists, cancels and moves the unfinished jobs of a queue, at the leaders of its partitions. Control plane. */
 import { groupBy } from '../../base/group-by.ts'
 import { decodeUtf8 } from '../../bytes/utf8.ts'
+import type { RequestInputOf } from '../../protocol/apis.ts'
 import { errorCode } from '../../protocol/errors.ts'
 import {
   CHANGED_JOBS_MAX,
   JOB_ACTIONS,
   JOB_STATES,
   LISTED_JOBS_MAX,
+  NO_JOB,
 } from '../../protocol/messages/queue-jobs.ts'
 import { checkList, checkOptions, checkPartitions, flag, INT64_MAX, oneOf } from '../check-options.ts'
 import { brokerError, ClientError } from '../client-error.ts'
@@ -26,7 +28,7 @@ import type {
   QueueOffset,
   QueuePartition,
 } from './admin-queue-types.ts'
-import { ADMIN_OPTIONS, describePartitions } from './admin-queues.ts'
+import { ADMIN_OPTIONS, describePositions, hiddenTopicError } from './admin-queues.ts'
 import type { AdminRequests } from './admin-requests.ts'
 import type { AdminOptions } from './admin-types.ts'
 import { callLeader } from './leader-call.ts'
@@ -47,16 +49,24 @@ interface JobExtras {
   readonly stack: string | undefined
 }
 
+export interface Cancellation {
+  readonly offset: number
+  /** False from when the caller has given up. */
+  readonly isWanted: () => boolean
+}
+
 interface Tally {
   cancelledCount: number
   readonly missing: QueueOffset[]
   readonly started: QueueOffset[]
 }
 
+/** @param omitsPreviews - Whether the caller reads neither `key` nor `value`, which may then be null. */
 export async function listJobs(
   requests: AdminRequests,
   groupId: string,
   options: ListJobsOptions,
+  omitsPreviews = false,
 ): Promise<Job[]> {
   const attempted = `Cannot list the jobs of queue '${groupId}'`
   checkOptions('the options of listJobs', options, {
@@ -81,6 +91,7 @@ export async function listJobs(
         fromOffset,
         states,
         limit: Math.min(LISTED_JOBS_MAX, limit - jobs.length),
+        omitsPreviews,
       })
       for (const job of page.jobs) jobs.push(job)
       fromOffset = page.nextOffset
@@ -205,7 +216,8 @@ async function cancelSelection(call: Call, names: JobSelection['states'], tally:
   )) {
     const isInRange = (offset: number): boolean => offset >= 0 && offset < (endOffset ?? 0)
     for (let fromOffset = 0; isInRange(fromOffset);) {
-      const page = await readPage(call, { topic, partition }, { fromOffset, states, limit: CHANGED_JOBS_MAX })
+      const query = { fromOffset, states, limit: CHANGED_JOBS_MAX, omitsPreviews: true }
+      const page = await readPage(call, { topic, partition }, query)
       const offsets = page.jobs.map(({ offset }) => offset).filter(isInRange)
       if (offsets.length > 0) await cancelOffsets(call, { topic, partition }, offsets, tally)
       fromOffset = page.nextOffset
@@ -214,21 +226,27 @@ async function cancelSelection(call: Call, names: JobSelection['states'], tally:
 }
 
 /**
- * Like `cancelJob` for each of up to `CHANGED_JOBS_MAX` offsets of one partition, in one request. Of equal offsets, the first
- * gets the result.
+ * Like `cancelJob` for each of up to `CHANGED_JOBS_MAX` jobs of one partition, in one request. Of equal offsets, the first
+ * that is still wanted gets the result.
  */
 export async function cancelEach(
   requests: AdminRequests,
   groupId: string,
   location: TopicPartition,
-  offsets: readonly number[],
+  jobs: readonly Cancellation[],
   options: AdminOptions,
 ): Promise<(boolean | ClientError)[]> {
   const call = { requests, groupId, attempted: `Cannot cancel a job of queue '${groupId}'`, options }
-  const results = await requestCancel(call, location, [...new Set(offsets)], null)
-  return offsets.map((offset) => {
-    const result = results.get(offset)!
-    if (result === true) results.set(offset, false)
+  const byOffset = groupBy(
+    jobs.filter((job) => job.isWanted()),
+    ({ offset }) => offset,
+  )
+  if (byOffset.size === 0) return jobs.map(() => false)
+  const isWanted = (offset: number): boolean => byOffset.get(offset)!.some((job) => job.isWanted())
+  const results = await requestCancel(call, location, [...byOffset.keys()], null, isWanted)
+  return jobs.map((job) => {
+    const result = job.isWanted() && results.get(job.offset)!
+    if (result === true) results.set(job.offset, false)
     return result
   })
 }
@@ -261,6 +279,7 @@ async function requestCancel(
   { topic, partition }: TopicPartition,
   offsets: readonly number[],
   earlierCount: number | null,
+  isWanted: (offset: number) => boolean = () => true,
 ): Promise<Map<number, boolean | ClientError>> {
   const request = {
     groupId,
@@ -268,7 +287,10 @@ async function requestCancel(
     partition,
     action: JOB_ACTIONS.cancel,
     dueMs: 0,
-    offsets,
+    // This is read when the request is encoded, which may be long after now. A job that is left out keeps its position.
+    get offsets(): number[] {
+      return offsets.map((offset) => (isWanted(offset) ? offset : NO_JOB))
+    },
     requestId: newRequestId(requests),
   }
   const results = new Map<number, boolean | ClientError>()
@@ -303,7 +325,13 @@ function newRequestId({ cluster }: AdminRequests): number {
 async function partitionsOf({ requests, attempted, groupId, options }: Call): Promise<QueuePartition[]> {
   const [partitions] = await forEachGroup(requests, attempted, [groupId], options, async () => {
     const coordinator = requests.readerOf(groupId)
-    const described = await describePartitions(requests, coordinator, options, 'places')
+    const { partitions: described, hasHiddenTopics } = await describePositions(
+      requests,
+      coordinator,
+      options,
+      'places',
+    )
+    if (hasHiddenTopics) throw hiddenTopicError(attempted)
     // Only that request fails if the queue does not exist.
     if (described.length === 0) await describeShareGroup(requests, coordinator, options)
     return described
@@ -314,7 +342,7 @@ async function partitionsOf({ requests, attempted, groupId, options }: Call): Pr
 async function readPage(
   { requests, groupId, attempted, options }: Call,
   location: TopicPartition,
-  query: { readonly fromOffset: number; readonly states: number; readonly limit: number },
+  query: Omit<RequestInputOf<'ListJobs'>, 'groupId' | 'topicName' | 'partition'>,
 ): Promise<{ jobs: Job[]; extras: JobExtras[]; nextOffset: number }> {
   const request = { groupId, topicName: location.topic, partition: location.partition, ...query }
   const page = await callLeader(requests, location, attempted, options, async (link, timeoutMs) => {

@@ -8,6 +8,7 @@ import { brokerError, ClientError, throwFailures } from '../client-error.ts'
 import { wholeNumber } from '../client-options.ts'
 import type { GroupCoordinator } from '../cluster/group-coordinator.ts'
 import { QUEUE_CONFIGS } from '../../queue-model/queue-configs.ts'
+import { namesOf, queueTopics } from '../../queue-model/queue-topics.ts'
 import { groupConfigsOf, settingsOf, type QueueSettings } from '../queue-settings.ts'
 import { countOrNull, failuresOf } from './admin-answers.ts'
 import { groupBy } from '../../base/group-by.ts'
@@ -21,6 +22,7 @@ import {
   only,
   repeated,
 } from './admin-groups.ts'
+import { checkPermissions } from './admin-permissions.ts'
 import type {
   JobCounts,
   QueueCounts,
@@ -98,8 +100,8 @@ export async function countQueue(
   waitsForCounts: boolean,
 ): Promise<CountedQueue> {
   const { groupId } = coordinator
-  const [described, settings] = await Promise.all([
-    describePartitions(requests, coordinator, options, waitsForCounts ? 'counts' : 'activity'),
+  const [{ partitions: described, hasHiddenTopics, emptyDeadLetterTopic }, settings] = await Promise.all([
+    describePositions(requests, coordinator, options, waitsForCounts ? 'counts' : 'activity', true),
     describeSettings(requests, groupId, options, waitsForCounts ? COUNTED_SETTINGS : undefined).catch(
       (error: unknown): Partial<QueueSettings> => {
         if (error instanceof ClientError && error.code === 'GROUP_AUTHORIZATION_FAILED') return {}
@@ -107,12 +109,18 @@ export async function countQueue(
       },
     ),
   ])
-  // Only that request fails if the queue does not exist.
-  if (waitsForCounts && described.length === 0) await describeShareGroup(requests, coordinator, options)
+  if (waitsForCounts) {
+    // Only that request fails if the queue does not exist.
+    if (described.length === 0) await describeShareGroup(requests, coordinator, options)
+    const topic = await findHiddenPriority(requests, groupId, settings, described, options)
+    if (hasHiddenTopics || topic !== undefined)
+      throw hiddenTopicError(`Cannot count the jobs of queue '${groupId}'`, topic)
+  }
+  const { deadLetterTopic = '' } = settings
   const partitions = await withUnstartedDepths(requests, described, settings, options)
   const sum = (name: keyof QueueCounts | keyof JobCounts): number | null => {
     const known = partitions.flatMap((partition) => partition[name] ?? [])
-    return known.length === 0 ? null : known.reduce((a, b) => a + b)
+    return known.length === 0 || hasHiddenTopics ? null : known.reduce((a, b) => a + b)
   }
   const isKnown = (name: keyof QueueCounts): boolean => partitions.every((one) => one[name] !== null)
   return {
@@ -124,17 +132,38 @@ export async function countQueue(
     deadLetterPending: sum('deadLetterPending'),
     deadLettered: sum('deadLettered'),
     ...jobCounts(sum),
-    ...totalActivity(partitions),
-    deadLetters: await countDeadLetters(
-      requests,
-      coordinator,
-      settings.deadLetterTopic ?? '',
-      options,
-      waitsForCounts,
-    ),
+    ...totalActivity(hasHiddenTopics ? [] : partitions),
+    deadLetters:
+      deadLetterTopic !== '' && deadLetterTopic === emptyDeadLetterTopic
+        ? 0
+        : await countDeadLetters(requests, coordinator, deadLetterTopic, options, waitsForCounts),
     settings,
     partitions,
   }
+}
+
+/** The error of a call about all of a queue's jobs, if the user sees only some. @param topic - A hidden one, if that is known. */
+export function hiddenTopicError(attempted: string, topic?: string): ClientError {
+  const message = `${attempted}: this user cannot see all its topics. Grant DESCRIBE on ${topic === undefined ? 'its topic and on those of its priorities' : `topic ${topic}`}`
+  return new ClientError('TOPIC_AUTHORIZATION_FAILED', message, topic === undefined ? {} : { topic })
+}
+
+/** @returns The topic of a priority that the description lacks because the user may not describe it. */
+async function findHiddenPriority(
+  requests: AdminRequests,
+  groupId: string,
+  settings: Partial<QueueSettings>,
+  partitions: readonly QueuePartition[],
+  options: AdminOptions,
+): Promise<string | undefined> {
+  const missing = namesOf(queueTopics(groupId, settings), 'priority').filter(
+    (name) => !partitions.some(({ topic }) => topic === name),
+  )
+  if (missing.length === 0) return undefined
+  const rights = missing.map(
+    (resourceName) => ({ operation: 'DESCRIBE', resourceType: 'TOPIC', resourceName }) as const,
+  )
+  return missing[(await checkPermissions(requests, rights, options)).indexOf(false)]
 }
 
 /**
@@ -173,24 +202,35 @@ export async function describeSettings(
   return settingsOf(described!.configs)
 }
 
+/** Silently lacks the topics that the user may not describe. */
 export async function describePartitions(
   requests: AdminRequests,
   coordinator: GroupCoordinator,
   options: AdminOptions,
-  needs: 'activity' | 'counts' | 'places' = 'activity',
 ): Promise<QueuePartition[]> {
+  return (await describePositions(requests, coordinator, options, 'activity')).partitions
+}
+
+export async function describePositions(
+  requests: AdminRequests,
+  coordinator: GroupCoordinator,
+  options: AdminOptions,
+  needs: 'activity' | 'counts' | 'places',
+  checksDeadLetters = false,
+): Promise<{ partitions: QueuePartition[] } & Pick<WireGroup, 'hasHiddenTopics' | 'emptyDeadLetterTopic'>> {
   const isCounted = ({ startOffset, lag, acquiredCount, exactDelayedCount }: WirePartition): boolean =>
     exactDelayedCount !== NO_COUNT.unknown && (lag >= 0 || startOffset < 0 || acquiredCount < 0)
-  const { topics } = await describeOffsets(
+  const { topics, hasHiddenTopics, emptyDeadLetterTopic } = await describeOffsets(
     requests,
     coordinator,
-    { topics: null, omitsActivity: needs !== 'activity' },
+    { topics: null, omitsActivity: needs !== 'activity', checksDeadLetters },
     options,
     (group) => needs !== 'counts' || group.topics.every(({ partitions }) => partitions.every(isCounted)),
   )
-  return topics
+  const partitions = topics
     .flatMap(({ topicName, partitions }) => partitions.map((one) => partitionOf(topicName, one)))
     .sort(byPlace)
+  return { partitions, hasHiddenTopics, emptyDeadLetterTopic }
 }
 
 type WireGroup = ResponseOf<'DescribeShareGroupOffsets'>['groups'][number]

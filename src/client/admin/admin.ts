@@ -448,7 +448,8 @@ export class Admin {
 
   /**
    * Describes queues (share groups) in the order given, with their depth, locked records and dead letters. Null describes all
-   * queues, sorted by ID. `listGroups` and `deleteGroups` also work on queues.
+   * queues, sorted by ID. `listGroups` and `deleteGroups` also work on queues. If the user may not describe one of a queue's
+   * topics, its partitions are left out, and the queue's totals are null.
    *
    * @throws {ClientError} `GROUP_ID_NOT_FOUND`, also for a group of another type, and others.
    */

@@ -10,7 +10,7 @@ import { REDRIVE_GROUP_SUFFIX } from '../../records/dead-letter-marks.ts'
 import { ClientError } from '../client-error.ts'
 import type { TopicPartition } from '../cluster/topic-info.ts'
 import { listGroupOffsets } from './admin-group-offsets.ts'
-import { listOffsetRanges, listOffsets } from './admin-records.ts'
+import { listOffsetRanges } from './admin-records.ts'
 import type { AdminRequests } from './admin-requests.ts'
 import { describeTopics } from './admin-topics.ts'
 import type { AdminOptions } from './admin-types.ts'
@@ -49,13 +49,6 @@ export async function pendingRanges(
 ): Promise<PendingRange[]> {
   const [described] = await describeTopics(requests, [topic], options)
   const partitions = described!.partitions.map(({ partition }) => ({ topic, partition }))
-  // Most queues have never had a dead letter.
-  const ends = await listOffsets(
-    requests,
-    partitions.map((one) => ({ ...one, at: 'latest' })),
-    options,
-  )
-  if (ends.every(({ offset }) => offset === 0)) return []
   const [committed] = await listGroupOffsets(requests, [redriveGroupOf(groupId)], { ...options, partitions })
   const progress = new Map(committed!.offsets.map((one) => [one.partition, one]))
   const ranges = await listOffsetRanges(requests, partitions, options)

@@ -279,11 +279,11 @@ export class Jobs<V = unknown, R = unknown> {
   /**
    * Counts the jobs of all priorities. It waits for a leader that is still reading a long backlog.
    *
-   * @throws {ClientError} As `describeQueues`, and if a count stays unknown or the user may not describe a priority's topic.
+   * @throws {ClientError} As `describeQueues`, and if a count stays unknown or the user may not describe one of the queue's topics.
    */
   counts(options: AdminOptions = {}): Promise<JobsCounts> {
     return this.#withQueue('count the jobs of', options, CALL_OPTIONS, async (own) =>
-      (await loadContents()).countJobs(this.#requests, this.name, own),
+      (await loadContents()).countJobs(this.#requests, (await this.#prepare()).layout, own),
     )
   }
 

@@ -3,7 +3,7 @@ import { groupBy } from '../../base/group-by.ts'
 import { within } from '../../base/wait.ts'
 import { JOB_STATES, NO_JOB } from '../../protocol/messages/queue-jobs.ts'
 import { isOlderJob, outcomeKey, type StoredOutcome } from '../../records/job-outcomes.ts'
-import { cancelEach, cancelJob, cancelJobs, moveJob } from '../admin/admin-jobs.ts'
+import { cancelEach, cancelJob, cancelJobs, moveJob, type Cancellation } from '../admin/admin-jobs.ts'
 import type { JobState } from '../admin/admin-queue-types.ts'
 import { brokerError, ClientError } from '../client-error.ts'
 import { errorCode } from '../../protocol/errors.ts'
@@ -31,14 +31,17 @@ export interface NamedCall extends Lookup {
 
 export interface PlacedJob extends TopicPartition {
   readonly job: FoundJob
-  /** Whether the leader tells a repeated ChangeJobs what it has cancelled. Those of 0.8.0 do not. */
+  /**
+   * Whether the leader tells a repeated ChangeJobs what it has cancelled. Those of 0.8.0 do that only for CancelJob. Without that, a
+   * response that is lost in a rolling upgrade would make `cancel` return false for a job that it has cancelled.
+   */
   readonly recallsChanges: boolean
 }
 
 const byName = new JobBatches<JobQuery, PlacedJob>()
 const byOffset = new JobBatches<JobQuery, FoundJob>()
 /** Another request would have another ID, and would not learn what the first has cancelled. */
-const cancelCalls = new JobBatches<number, boolean | ClientError>({
+const cancelCalls = new JobBatches<Cancellation, boolean | ClientError>({
   countMax: CANCELS_AT_ONCE,
   isRepeatable: false,
 })
@@ -125,15 +128,17 @@ async function cancelPlaced(call: NamedCall, found: PlacedJob, running: boolean)
   const [{ groupId }, { offset }] = [call.layout, job]
   if (running || !recallsChanges)
     return cancelJob(call.requests, groupId, { topic, partition, offset }, { ...call.options, running })
+  let hasTimedOut = false
   const cancelling = cancelCalls.add(
     call,
     `${groupId} ${topic} ${partition}`,
-    offset,
-    ({ requests, options }, offsets) => cancelEach(requests, groupId, { topic, partition }, offsets, options),
+    { offset, isWanted: () => !hasTimedOut && call.options.signal?.aborted !== true },
+    ({ requests, options }, jobs) => cancelEach(requests, groupId, { topic, partition }, jobs, options),
   )
   const timeoutMs = call.requests.timeoutMs(call.options)
   const result = await within(call.requests.cluster.ports.clock, timeoutMs, cancelling)
   if (result !== undefined) return orThrow(result)
+  hasTimedOut = true
   const message = `${call.attempted}: its leader did not respond within ${timeoutMs} ms. The job may or may not be cancelled`
   throw new ClientError('CLIENT_TIMED_OUT', message, { retriable: true, topic, partition })
 }

@@ -1,15 +1,15 @@
 /** Counts and lists the jobs of a handle's queue, and reads their values from the log. Control plane. */
 import { groupBy } from '../../base/group-by.ts'
-import { DEFAULT_PRIORITY, namesOf, priorityTopic, queueTopics } from '../../queue-model/queue-topics.ts'
+import { DEFAULT_PRIORITY, priorityTopic } from '../../queue-model/queue-topics.ts'
 import { within } from '../../base/wait.ts'
 import { jobNameOf } from '../../records/job-names.ts'
 import { abortable } from '../abortable-waits.ts'
 import { listDeadLetters } from '../admin/admin-dead-letters.ts'
 import { listJobs } from '../admin/admin-jobs.ts'
-import { checkPermissions } from '../admin/admin-permissions.ts'
 import type { DeadLetterOptions, ListJobsOptions, QueueOffset } from '../admin/admin-queue-types.ts'
-import { countQueue, type CountedQueue } from '../admin/admin-queues.ts'
+import { countQueue } from '../admin/admin-queues.ts'
 import type { AdminRequests } from '../admin/admin-requests.ts'
+import { describeTopics } from '../admin/admin-topics.ts'
 import type { AdminOptions } from '../admin/admin-types.ts'
 import { readRecordAt, readRecordsAt } from '../admin/records-at.ts'
 import { ClientError, toError } from '../client-error.ts'
@@ -19,13 +19,13 @@ import type { ScheduleDescription } from '../schedule/schedule-types.ts'
 import { text, type Deserializer } from '../serde.ts'
 import type { Lookup } from './job-lookups.ts'
 import type { FailedJob, JobsCounts, JobStatus, JobValue, ListedJob, StoredSchedule } from './jobs-types.ts'
-import { isUnfinished } from './queue-layout.ts'
+import { isUnfinished, type QueueLayout } from './queue-layout.ts'
 
 const PAGE_LENGTH = 1000
 
 export async function countJobs(
   requests: AdminRequests,
-  groupId: string,
+  { groupId, topic: mainTopic }: QueueLayout,
   options: AdminOptions,
 ): Promise<JobsCounts> {
   const attempted = `Cannot count the jobs of queue '${groupId}'`
@@ -37,8 +37,9 @@ export async function countJobs(
       throw new ClientError('CLIENT_TIMED_OUT', message, { retriable: true, cause })
     },
   )
-  await checkPriorities(requests, queue, options)
   const { partitions, depth, inFlight, deadLetterPending, deadLetters, settings } = queue
+  // Kafka and brokers of 0.8.0 do not say that they hide a topic. Its own description fails then.
+  if (partitions.length === 0) await describeTopics(requests, [mainTopic], options).catch(unlessUnknown)
   // The handle's next call gives the queue its topic again.
   if (partitions.length === 0 && settings.delays !== undefined)
     throw new ClientError(
@@ -67,26 +68,8 @@ export async function countJobs(
   }
 }
 
-/** A description silently lacks the topics that the user may not describe. */
-async function checkPriorities(
-  requests: AdminRequests,
-  { groupId, settings, partitions }: CountedQueue,
-  options: AdminOptions,
-): Promise<void> {
-  const missing = namesOf(queueTopics(groupId, settings), 'priority').filter(
-    (name) => !partitions.some(({ topic }) => topic === name),
-  )
-  if (missing.length === 0) return
-  const rights = missing.map(
-    (resourceName) => ({ operation: 'DESCRIBE', resourceType: 'TOPIC', resourceName }) as const,
-  )
-  const topic = missing[(await checkPermissions(requests, rights, options)).indexOf(false)]
-  if (topic !== undefined)
-    throw new ClientError(
-      'TOPIC_AUTHORIZATION_FAILED',
-      `Cannot count the jobs of queue '${groupId}': this user cannot see all its priorities. Grant DESCRIBE on topic ${topic}`,
-      { topic },
-    )
+function unlessUnknown(error: unknown): void {
+  if (!(error instanceof ClientError) || error.code !== 'UNKNOWN_TOPIC_OR_PARTITION') throw error
 }
 
 /** Counts the delayed jobs on brokers of 0.8.0. Counting needs no right to list jobs, so this is 0 without it. */
@@ -111,7 +94,7 @@ export async function listWithValues<V>(
 ): Promise<ListedJob<V>[]> {
   const lookup = { requests, options, attempted: `Cannot list the jobs of queue '${groupId}'` }
   const listed: ListedJob<V>[] = []
-  const jobs = await listJobs(requests, groupId, options)
+  const jobs = await listJobs(requests, groupId, options, true)
   for (const some of groupBy(jobs, ({ topic, partition }) => `${topic} ${partition}`).values()) {
     const records = new Map<number, ConsumerRecord>()
     for await (const record of readRecordsAt(requests, some, options)) records.set(record.offset, record)

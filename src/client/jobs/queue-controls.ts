@@ -35,7 +35,7 @@ export async function promoteAll(call: QueueCall): Promise<number> {
   const tally: Tally = { count: 0, perRequest: CHANGED_JOBS_MAX }
   for (let after: QueueOffset | undefined; ;) {
     const query = { ...options, states: ['delayed'], limit: CHANGED_JOBS_MAX, after } as const
-    const page = await listJobs(requests, groupId, query)
+    const page = await listJobs(requests, groupId, query, true)
     for (const jobs of groupBy(
       page.filter(isOld),
       ({ topic, partition }) => `${topic} ${partition}`,

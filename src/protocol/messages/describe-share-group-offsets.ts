@@ -39,6 +39,7 @@ export const DescribeShareGroupOffsetsRequest = message(
           ignorable: true,
           fallback: [],
         }),
+        checksDeadLetters: bool({ tag: OWN_TAG_FIRST + 5, ignorable: true }), // Millrace extension: asks for `emptyDeadLetterTopic`
       }),
     ),
   },
@@ -117,6 +118,10 @@ export const DescribeShareGroupOffsetsResponse = message(
         errorMessage: string({ nullable: '0+', fallback: null }),
         // Millrace extension: the result for the request's `deadLetters`, or a `NO_COUNT`.
         deadLetterCount: int64({ tag: OWN_TAG_FIRST, ignorable: true, fallback: NO_COUNT.unsupported }),
+        // Millrace extension: a list of all topics lacks some that the user may not describe.
+        hasHiddenTopics: bool({ tag: OWN_TAG_FIRST + 1, ignorable: true }),
+        // Millrace extension: the queue's dead-letter topic, if it has never had a record and the user may know that. Otherwise empty.
+        emptyDeadLetterTopic: string({ tag: OWN_TAG_FIRST + 2, ignorable: true }),
       }),
     ),
   },

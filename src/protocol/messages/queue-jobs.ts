@@ -43,6 +43,7 @@ export const ListJobsRequest = message('ListJobsRequest', VERSION_0, {
   fromOffset: int64(),
   states: int8(),
   limit: int32(),
+  omitsPreviews: bool({ tag: OWN_TAG_FIRST }), // each key and value is null in the response
 })
 
 export const ListJobsResponse = message('ListJobsResponse', VERSION_0, {

@@ -3,7 +3,8 @@
  * own dead letters. A count that is missing is a `NO_COUNT`. Control plane.
  */
 import { groupBy } from '../../../base/group-by.ts'
-import { sleep } from '../../../base/wait.ts'
+import { sleep, within } from '../../../base/wait.ts'
+import { LATEST } from '../../../broker/calls/leader-offsets.ts'
 import type { RequestOf } from '../../../protocol/apis.ts'
 import { NO_COUNT } from '../../../protocol/messages/share-state.ts'
 import { OffsetRuns, type OffsetSpan } from '../../../queue-model/offset-runs.ts'
@@ -18,6 +19,8 @@ type Query = RequestOf<'FindDelayed'>['queries'][number]
 const PAUSES_MS = [2, 8, 20, 50, 120]
 /** No query is repeated after this long, in ms, however slow the earlier ones were. */
 const REPEAT_MS = 200
+/** How long the leaders of a dead-letter topic have to report that it is empty, in ms. The client then asks them itself. */
+const EMPTY_WAIT_MS = 200
 
 /** The delayed records of a share partition, as its state was at one moment. */
 export interface DelayPlan {
@@ -89,6 +92,20 @@ export async function countDeadLetters(
     }),
   )
   return total(await askLeaders(services, queries))
+}
+
+/** @returns The queue's dead-letter topic if it has never had a record, which saves a client its own requests; otherwise ''. */
+export async function findEmptyDeadLetterTopic(
+  { clock, image, queueCoordinator }: Services,
+  groupId: string,
+): Promise<string> {
+  const { deadLetterTopic: topic } = queueCoordinator.configOf(groupId)
+  const indexes = image()
+    .topicsByName.get(topic)
+    ?.partitions.map((_, index) => index)
+  if (indexes === undefined) return ''
+  const ends = await within(clock, EMPTY_WAIT_MS, queueCoordinator.links.logOffsets(topic, indexes, LATEST))
+  return indexes.every((index) => ends?.get(index) === 0) ? topic : ''
 }
 
 function total(counts: readonly number[]): number {

@@ -1,7 +1,13 @@
 /** The requests that a share group's coordinator handles: heartbeats, descriptions and the offset admin APIs (KIP-932). */
 import { findReadyAges } from './ready-ages.ts'
 import type { QueueActivity } from './queue-activity.ts'
-import { countDeadLetters, countDelays, needsLog, planDelays } from './log-counts.ts'
+import {
+  countDeadLetters,
+  countDelays,
+  findEmptyDeadLetterTopic,
+  needsLog,
+  planDelays,
+} from './log-counts.ts'
 import { NO_COUNT } from '../../../protocol/messages/share-state.ts'
 import { LATEST } from '../../../broker/calls/leader-offsets.ts'
 import type { GroupShard } from '../../groups/state/group-shard.ts'
@@ -115,8 +121,12 @@ export async function handleDescribeShareGroupOffsets(
         const counted = query.deadLetters.length > 0 && {
           deadLetterCount: await countDeadLetters(services, query),
         }
+        // Look after the states were read, or a job that is dead-lettered in between would be in neither count.
+        const checked = query.checksDeadLetters && {
+          emptyDeadLetterTopic: await findEmptyDeadLetterTopic(services, query.groupId),
+        }
         if (isReadable(topics, query))
-          return { groupId: query.groupId, topics, ...counted, errorCode: errorCode('NONE') }
+          return { groupId: query.groupId, topics, ...counted, ...checked, errorCode: errorCode('NONE') }
         return shareGroupFailures.describeOffsets(query.groupId, {
           errorCode: errorCode('UNSUPPORTED_VERSION'),
           errorMessage:

@@ -29,6 +29,7 @@ export interface JobQuery {
   readonly fromOffset: number
   readonly states: number
   readonly limit: number
+  readonly omitsPreviews: boolean
 }
 
 /** @returns Null if the log cannot be read at the moment. @throws {LogError | FileError | RecordError} */
@@ -46,7 +47,7 @@ export async function listJobs(
     readonly read: ReadBatches
     readonly endOffset: number
   },
-  { fromOffset, states, limit }: JobQuery,
+  { fromOffset, states, limit, omitsPreviews }: JobQuery,
 ): Promise<JobPage | null> {
   const jobs: JobPage['jobs'] = []
   let [readCount, recordCount, readBytes, pageBytes] = [0, 0, 0, 0]
@@ -65,8 +66,8 @@ export async function listJobs(
         if (job === null || !matches(job.state, states) || redrives.includes(batch, index)) continue
         if (jobs.length >= limit || pageBytes >= PAGE_BYTES_MAX) return { jobs, nextOffset: offset }
         const record = batch.recordAt(index)
-        const key = record.key?.slice(0, JOB_PREVIEW_BYTES) ?? null
-        const value = record.value?.slice(0, JOB_PREVIEW_BYTES) ?? null
+        const key = omitsPreviews ? null : (record.key?.slice(0, JOB_PREVIEW_BYTES) ?? null)
+        const value = omitsPreviews ? null : (record.value?.slice(0, JOB_PREVIEW_BYTES) ?? null)
         const id =
           record.headers
             .findLast((header) => header.key === DEDUPLICATION_ID_HEADER)

@@ -56,9 +56,8 @@ export const shareRules: Rules<ShareApi> = {
     const listingAll = new Set(
       request.groups.filter(({ topics }) => topics === null).map(({ groupId }) => groupId),
     )
-    const hide = (group: GroupOffsets): GroupOffsets => ({
-      ...group,
-      topics: listingAll.has(group.groupId)
+    const hide = ({ emptyDeadLetterTopic = '', ...group }: GroupOffsets): GroupOffsets => {
+      const topics = listingAll.has(group.groupId)
         ? group.topics.filter(({ topicName }) => access.allows('DESCRIBE', 'TOPIC', topicName))
         : group.topics.map((topic) =>
             access.check('DESCRIBE', 'TOPIC', topic.topicName)
@@ -67,8 +66,16 @@ export const shareRules: Rules<ShareApi> = {
                   ...failPartitions(topic, { startOffset: -1, leaderEpoch: 0, ...TOPIC_DENIED }),
                   topicId: ZERO_UUID,
                 },
-          ),
-    })
+          )
+      return {
+        ...group,
+        topics,
+        ...(topics.length < group.topics.length && { hasHiddenTopics: true }),
+        ...(emptyDeadLetterTopic !== '' &&
+          access.allows('DESCRIBE_CONFIGS', 'GROUP', group.groupId) &&
+          access.allows('DESCRIBE', 'TOPIC', emptyDeadLetterTopic) && { emptyDeadLetterTopic }),
+      }
+    }
     return {
       groups: await perItem(
         request.groups,
