@@ -71,6 +71,7 @@ export const LEFT_OUT: Readonly<Record<string, string>> = {
 }
 
 const VALUE = { text: 'x'.repeat(200) }
+const LARGE_VALUE = { text: 'x'.repeat(10_000) }
 const AT_ONCE = 64
 const HOUR_MS = 3_600_000
 const YEARLY = { cron: '0 0 1 1 *' }
@@ -191,6 +192,7 @@ export const SCENES: Readonly<Record<string, Scene>> = {
       'jobs.list, of waiting jobs': row((s) => s.jobs.list({ states: ['waiting'], limit: 20 })),
       'admin.rescheduleJob': row((s) => s.admin.rescheduleJob(s.name, nextJob(s), later()), (s) => `queue reschedule ${s.name} ${nextJobId(s)} --in 2h`),
       'admin.runJobNow': row((s) => s.admin.runJobNow(s.name, nextJob(s)), (s) => `queue run-now ${s.name} ${nextJobId(s)}`),
+      'admin.runJobNow, of all at once': final((s) => Promise.all(s.names.map(() => s.admin.runJobNow(s.name, nextJob(s), LONG)))),
       'jobs.promote': row((s) => s.jobs.promote(nextName(s))),
       'jobs.promoteAll, with a worker': final((s) => Promise.all([s.jobs.promoteAll(LONG), work(s, s.size)])),
       'jobs.drain': final((s) => s.jobs.drain({ delayed: true, ...LONG }), (s) => `queue cancel ${s.name} --state delayed --yes`),
@@ -228,6 +230,17 @@ export const SCENES: Readonly<Record<string, Scene>> = {
       'admin.discardDeadLetters, one': row((s) => s.admin.discardDeadLetters(s.name, { limit: 1 }), (s) => `queue discard ${s.name} --limit 1 --yes`),
       'jobs.redrive': final((s) => s.jobs.redrive(LONG), (s) => `queue redrive ${s.name} --yes`),
       'jobs.discard': final((s) => s.jobs.discard(LONG), (s) => `queue discard ${s.name} --yes`),
+    },
+  },
+  'large jobs': {
+    size: 300,
+    setUp: (s) => declare(s, { deliveryLimit: 1, outcomes: true }).then(() => forEachName(s, (name) => s.jobs.add(LARGE_VALUE, { name }))),
+    rows: {
+      'jobs.drain': final((s) => s.jobs.drain(LONG), (s) => `queue cancel ${s.name} --all --yes`),
+      'an old dead letter': {
+        ...final(null, (s) => `queue job ${s.name} --name ${s.names[s.size >> 2]}`),
+        prepare: (s) => work(s, s.size, () => Promise.reject(new Error('It failed'))).then(() => s.jobs.untilIdle(LONG)),
+      },
     },
   },
   'stored schedules': {

@@ -188,6 +188,9 @@ const OWN_FIELDS: Readonly<Record<string, string>> = {
     'Attempts, and the age of the oldest ready record',
   'DescribeShareGroupOffsetsRequest.groups.omitsActivity': 'Saves the search for the oldest ready record',
   'DescribeShareGroupOffsetsRequest.groups.deadLetters': 'The pending offsets of the dead-letter topic',
+  'DescribeShareGroupOffsetsRequest.groups.checksDeadLetters': 'Asks whether the dead-letter topic is empty',
+  'DescribeShareGroupOffsetsResponse.groups.emptyDeadLetterTopic': 'That topic, if it has never had a record',
+  'DescribeShareGroupOffsetsResponse.groups.hasHiddenTopics': 'The user may not describe some of the topics',
   'DescribeShareGroupOffsetsResponse.groups.deadLetterCount': "The queue's own dead letters among them",
   'DescribeShareGroupOffsetsResponse.groups.topics.partitions.exactDelayedCount':
     'Delayed records, including those that no fetch has reached',

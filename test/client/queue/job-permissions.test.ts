@@ -1,4 +1,5 @@
-import { expect, it } from 'vitest'
+import { expect, it, onTestFinished, vi } from 'vitest'
+import { ReadyLink } from '../../../src/client/cluster/broker-link.ts'
 import { silentLogger } from '../../../src/index.ts'
 import { startBroker } from '../../../src/testing.ts'
 
@@ -106,6 +107,60 @@ it('counts jobs only for a user who may describe all priorities', async () => {
   await expect(jobs.counts()).rejects.toThrow('Grant DESCRIBE on topic mail-priority-high')
   await allow('TOPIC', 'mail-priority-high', 'DESCRIBE')
   expect((await jobs.counts()).waiting).toBe(1)
+})
+
+it.each([[[]], [['mail']]])(
+  'gives no partial result to a user who may not read the settings, and sees only the topics %j',
+  async (topics) => {
+    await using broker = await startBroker({ secure: true })
+    await using owner = broker.client({ logger: silentLogger })
+    const admin = owner.admin()
+    await admin.setUser('app', { password: 'a password' })
+    const allow = (resourceType, resourceName, operation) =>
+      admin.createAcls([{ principal: 'User:app', operation, resourceType, resourceName }])
+    const all = owner.jobs('mail', { priorities: ['high', 'normal'] })
+    for (const priority of ['high', 'normal']) await all.add(1, { priority })
+    await allow('GROUP', 'mail', 'READ')
+    for (const topic of topics) await allow('TOPIC', topic, 'READ')
+    const sasl = { mechanism: 'SCRAM-SHA-256', username: 'app', password: 'a password' }
+    await using client = broker.client({ logger: silentLogger, sasl })
+    const jobs = client.jobs('mail')
+
+    for (const call of ['counts', 'list', 'drain', 'promoteAll', 'untilIdle'])
+      await expect(jobs[call]({ timeoutMs: 2000 }), call).rejects.toMatchObject({
+        code: 'TOPIC_AUTHORIZATION_FAILED',
+        message: expect.stringMatching(/^Cannot .* queue 'mail': .*Grant DESCRIBE on/),
+      })
+    const [described] = await client.admin().describeQueues(['mail'])
+    expect(described).toMatchObject({ depth: null, inFlight: null, delayed: null, deadLetters: null })
+    for (const topic of ['mail', 'mail-priority-high']) await allow('TOPIC', topic, 'DESCRIBE')
+    await allow('GROUP', 'mail', 'DESCRIBE_CONFIGS')
+    expect(await jobs.counts()).toEqual({ waiting: 2, delayed: 0, running: 0, deadLetters: null })
+    await allow('TOPIC', 'mail-dead-letters', 'DESCRIBE')
+    expect((await jobs.counts()).deadLetters).toBe(0)
+  },
+)
+
+it('refuses to count a hidden topic, also on a broker of 0.8.0, which does not say that it hides one', async () => {
+  await using broker = await startBroker({ secure: true })
+  await using owner = broker.client({ logger: silentLogger })
+  await owner.admin().setUser('app', { password: 'a password' })
+  await owner.jobs('mail').add(1)
+  await owner
+    .admin()
+    .createAcls([{ principal: 'User:app', operation: 'READ', resourceType: 'GROUP', resourceName: 'mail' }])
+  const { request } = ReadyLink.prototype
+  const spy = vi.spyOn(ReadyLink.prototype, 'request').mockImplementation(async function (api, ...rest) {
+    const response = await request.call(this, api, ...rest)
+    if (api === 'DescribeShareGroupOffsets')
+      for (const group of response.groups) group.hasHiddenTopics = false
+    return response
+  })
+  onTestFinished(() => spy.mockRestore())
+  const sasl = { mechanism: 'SCRAM-SHA-256', username: 'app', password: 'a password' }
+  await using client = broker.client({ logger: silentLogger, sasl })
+
+  await expect(client.jobs('mail').counts()).rejects.toMatchObject({ code: 'TOPIC_AUTHORIZATION_FAILED' })
 })
 
 it('tells a sender that may only write how to add a name to a queue with priorities', async () => {

@@ -5,6 +5,7 @@ import { ClientError, RejectError } from '../../../../../src/index.ts'
 import { inspectJob } from '../../../../../src/inspection/inspect-job.ts'
 import { findDeadLetter } from '../../../../../src/inspection/search-dead-letters.ts'
 import { simulate } from '../../../../../src/testing.ts'
+import { destroyQueues } from '../../../../../src/transfer/queue-commands.ts'
 import { ClientChannel } from '../../../../../src/rpc/client-channel.ts'
 
 const many = (length, call) => Promise.all(Array.from({ length }, (_, index) => call(index)))
@@ -25,11 +26,19 @@ async function costOf(world, call) {
   const result = await world.run(call())
   const [sent, { settledResults }] = [{}, spy.mock]
   for (const [api] of spy.mock.calls) sent[api] = (sent[api] ?? 0) + 1
+  const previews = settledResults
+    .flatMap(({ value }) => value?.jobs ?? [])
+    .filter(({ value }) => value !== null)
   const partitions = settledResults
     .flatMap(({ value }) => value?.responses ?? [])
     .flatMap((one) => one.partitions ?? [])
   spy.mockRestore()
-  return { result, sent, bytes: partitions.reduce((sum, { records }) => sum + (records?.length ?? 0), 0) }
+  return {
+    result,
+    sent,
+    previewCount: previews.length,
+    bytes: partitions.reduce((sum, { records }) => sum + (records?.length ?? 0), 0),
+  }
 }
 
 describe('cancel', () => {
@@ -89,6 +98,50 @@ it('cancel is true for the callers whose timeouts outlast a lost response', asyn
   }
   isDown = false
   expect(await world.run(Promise.all(calls))).toEqual([true, 'CLIENT_TIMED_OUT', true])
+})
+
+describe('a cancel that its caller has given up', () => {
+  const cancel = (jobs, index, options) => jobs.cancel(`job-${index}`, options).catch(({ code }) => code)
+  const namesLeft = async ({ world, jobs }) => {
+    await world.clock.advance(10_000)
+    return (await world.run(jobs.list())).map(({ name }) => name)
+  }
+  /** Holds the first ChangeJobs for 3 s before the connection gets it. */
+  function holdFirst(world) {
+    const { request } = ReadyLink.prototype
+    let count = 0
+    const spy = vi.spyOn(ReadyLink.prototype, 'request').mockImplementation(async function (api, ...rest) {
+      if (api === 'ChangeJobs' && count++ === 0) await world.machine('app').clock.sleep(3000)
+      return request.call(this, api, ...rest)
+    })
+    onTestFinished(() => spy.mockRestore())
+    return () => count
+  }
+
+  it('is not sent after its timeout', async () => {
+    const started = await start({ count: 2 })
+    const { world, jobs } = started
+    const countRequests = holdFirst(world)
+    const first = cancel(jobs, 0, { timeoutMs: 1000 })
+    await world.clock.advance(100)
+    const second = cancel(jobs, 1, { timeoutMs: 1000 })
+    expect(await world.run(Promise.all([first, second]))).toEqual(['CLIENT_TIMED_OUT', 'CLIENT_TIMED_OUT'])
+    expect(await namesLeft(started)).toEqual(['job-0', 'job-1'])
+    expect(countRequests()).toBe(1)
+  })
+
+  it('is left out of a request that waits, which still serves the other callers', async () => {
+    const started = await start({ count: 3 })
+    const { world, jobs } = started
+    holdFirst(world)
+    const stop = new AbortController()
+    const { signal } = stop
+    const calls = [cancel(jobs, 0, { signal }), cancel(jobs, 1, { signal }), cancel(jobs, 1), cancel(jobs, 2)]
+    await world.clock.advance(1000)
+    stop.abort()
+    expect(await world.run(Promise.all(calls))).toEqual(['CLIENT_ABORTED', 'CLIENT_ABORTED', true, true])
+    expect(await namesLeft(started)).toEqual(['job-0'])
+  })
 })
 
 describe('a burst of calls', () => {
@@ -231,6 +284,60 @@ describe('reading jobs', () => {
     expect(sent.Fetch).toBeLessThan(4)
   })
 
+  it.each([
+    ['drain', ({ jobs }) => jobs.drain({ delayed: true })],
+    ['promoteAll', ({ jobs }) => jobs.promoteAll()],
+    ['list', async ({ jobs }) => (await jobs.list()).length],
+  ])('%s downloads no previews of values', async (_, call) => {
+    const started = await start()
+    const { world, jobs } = started
+    await world.run(many(50, () => jobs.add(value, { notBefore: world.clock.now() + 1e7 })))
+    expect(await costOf(world, () => call(started))).toMatchObject({ result: 50, previewCount: 0 })
+  })
+
+  it.each([
+    ['in order', { deliveryLimit: 1 }],
+    ['in shuffled order', { deliveryLimit: 2, retryBackoffMs: 20 }],
+  ])('finds any dead letter of a mass failure %s in a few batches', async (_, settings) => {
+    const { world, client, jobs } = await start({ count: 2000, value: value.repeat(10), ...settings })
+    void jobs.run(() => Promise.reject(new Error('bad')), { concurrency: 1000, onError: () => undefined })
+    await world.run(jobs.untilIdle())
+    const [queue] = await world.run(client.admin().describeQueues(['q']))
+    const find = async (offset) => {
+      const place = { topic: 'q', partition: 0, offset }
+      const { outcomeOffset } = await world.run(inspectJob(client, queue, place, {}))
+      const { result, bytes } = await costOf(world, () =>
+        findDeadLetter(client, { groupId: 'q', topic: 'q-dead-letters' }, place, {}, outcomeOffset),
+      )
+      expect(bytes, `of 20 MB, for job ${offset}`).toBeLessThan(4_000_000)
+      return result
+    }
+    for (const offset of [0, 150, 450, 990, 1500, 1999])
+      expect((await find(offset)).name).toBe(`job-${offset}`)
+    const { partition, offset } = await find(450)
+    await world.run(jobs.discard({ only: [{ partition, offset }] }))
+    expect(await find(450)).toBeNull()
+  })
+
+  it('finds a dead letter although older jobs have failed after it', async () => {
+    const { world, client, jobs } = await start({ deliveryLimit: 1 })
+    const notBefore = world.clock.now() + 10_000
+    await world.run(many(1500, () => jobs.add(value.repeat(10), { notBefore })))
+    await world.run(many(200, () => jobs.add(value.repeat(10))))
+    void jobs.run(() => Promise.reject(new Error('bad')), { concurrency: 1000, onError: () => undefined })
+    await world.run(jobs.untilIdle())
+    const [queue] = await world.run(client.admin().describeQueues(['q']))
+    for (const offset of [1550, 1600, 1650, 1699]) {
+      const place = { topic: 'q', partition: 0, offset }
+      const { outcomeOffset } = await world.run(inspectJob(client, queue, place, {}))
+      const { result, bytes } = await costOf(world, () =>
+        findDeadLetter(client, { groupId: 'q', topic: 'q-dead-letters' }, place, {}, outcomeOffset),
+      )
+      expect(result.origin).toEqual(place)
+      expect(bytes, `of 17 MB, for job ${offset}`).toBeLessThan(6_000_000)
+    }
+  })
+
   it('finds an old dead letter without the later ones', async () => {
     const { world, client, jobs } = await start({ count: 1, value })
     void jobs.run(() => Promise.reject(new RejectError('bad')), { onError: () => undefined })
@@ -252,14 +359,76 @@ describe('reading jobs', () => {
   })
 })
 
-it('counts a queue without dead letters in four requests', async () => {
+it('counts a queue without dead letters in two requests', async () => {
   const { world, jobs } = await start({ count: 100 })
   await world.run(jobs.counts())
   await world.run(jobs.counts())
   const spy = vi.spyOn(ReadyLink.prototype, 'request')
   onTestFinished(() => spy.mockRestore())
   expect((await world.run(jobs.counts())).waiting).toBe(100)
-  expect(spy.mock.calls.length).toBeLessThanOrEqual(4)
+  expect(spy.mock.calls.length).toBeLessThanOrEqual(2)
+})
+
+it('does not count 0 dead letters while a partition of their topic is unavailable', async () => {
+  const { world, client, jobs } = await start({ brokers: 3 })
+  const admin = client.admin()
+  const [{ coordinator, deadLetters }] = await world.run(admin.describeQueues(['q']))
+  expect(deadLetters).toBe(0)
+  const other = (coordinator % 3) + 1
+  await world.run(admin.createPartitions([{ name: 'q-dead-letters', count: 2 }]))
+  await world.run(
+    admin.alterPartitionReassignments([
+      { topic: 'q', partition: 0, replicas: [coordinator] },
+      { topic: 'q-dead-letters', partition: 0, replicas: [coordinator] },
+      { topic: 'q-dead-letters', partition: 1, replicas: [other] },
+    ]),
+  )
+  await world.clock.advance(20_000)
+  world.broker(other).kill()
+  expect(await world.run(jobs.counts({ timeoutMs: 2000 }))).toMatchObject({ waiting: 0, deadLetters: null })
+})
+
+describe('deleting many queues', () => {
+  async function startQueues(count) {
+    const { world, client } = await start()
+    const names = await world.run(
+      many(count, async (index) => {
+        await client.admin().createQueue(`q${index}`, { partitions: 1 })
+        return `q${index}`
+      }),
+    )
+    return { world, client, names }
+  }
+
+  it('describes each group once', async () => {
+    const { world, client, names } = await startQueues(20)
+    const { result, sent } = await costOf(world, () => Array.fromAsync(destroyQueues(client, names)))
+    expect(result.map(({ deletedTopics }) => deletedTopics.length)).toEqual(Array(20).fill(2))
+    expect(sent.ListGroups).toBe(1)
+    expect(sent.DescribeShareGroupOffsets).toBeLessThanOrEqual(20)
+  })
+
+  it('deletes a shared topic only with its last user', async () => {
+    const { world, client } = await startQueues(2)
+    for (const name of ['q0', 'q1'])
+      await world.run(client.admin().createQueue(`${name}-user`, { deadLetterTopic: `${name}-dead-letters` }))
+    const names = ['q0', 'q1-user', 'q1']
+    const destroyed = await world.run(Array.fromAsync(destroyQueues(client, names)))
+    expect(destroyed.map(({ deletedTopics }) => deletedTopics)).toEqual([
+      ['q0'],
+      ['q1-user'],
+      ['q1', 'q1-dead-letters'],
+    ])
+  })
+
+  it('notices a group that has begun to read a topic meanwhile', async () => {
+    const { world, client, names } = await startQueues(2)
+    const destroying = destroyQueues(client, names)
+    await world.run(destroying.next())
+    await world.run(client.admin().alterGroupOffsets('audit', [{ topic: 'q1', partition: 0, offset: 0 }]))
+    await world.clock.advance(5000)
+    expect((await world.run(destroying.next())).value.keptTopics).toMatchObject([{ topic: 'q1' }])
+  })
 })
 
 describe.each([1, 3])('a worker that has long been idle, on %i brokers,', (brokers) => {
