@@ -38,7 +38,6 @@ export async function* readRecordsAt(
     let recordBytes = FIRST_RECORD_BYTES
     for (let index = 0; index < some.length;) {
       const place = some[index]!
-      const { topic, partition } = place
       const fetched = await fetchAt(requests, place, bytesFor(some, index, recordBytes), options)
       const endOffset = typeof fetched === 'number' ? fetched : fetched.nextFetchOffset
       const wanted = new Set<number>()

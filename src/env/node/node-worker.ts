@@ -68,7 +68,10 @@ export class NodeWorker implements WorkerThread {
     measure()
     return setInterval(() => {
       const isOverLimit = usedMs > cpuMs
-      if (!isOverLimit && performance.now() < deadlineMs) return measure()
+      if (!isOverLimit && performance.now() < deadlineMs) {
+        measure()
+        return
+      }
       this.#worker = null
       void worker.terminate()
       this.#job?.reject(
