@@ -31,6 +31,9 @@ export const KEY_CONCURRENCY_LEVEL = 10
 /** The level from which a running job can be cancelled. */
 export const STOPPED_JOBS_LEVEL = 10
 
+/** The level from which a group's commit may list finished records. */
+export const FINISHED_RECORDS_LEVEL = 10
+
 /** The levels below `FLOOR_LEVEL` that change the meaning of stored data. */
 export const FormerLevel = {
   /** Elections compare the logs of the last eligible replicas. */

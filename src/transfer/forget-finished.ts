@@ -2,7 +2,7 @@
 import { Admin } from '../client/admin/admin.ts'
 import { listGroupOffsets } from '../client/admin/admin-group-offsets.ts'
 import type { TopicPartition } from '../client/cluster/topic-info.ts'
-import { finishedTextOf, withoutFinished } from '../client/offset-metadata.ts'
+import { finishedTextOf, withoutFinished } from '../records/offset-metadata.ts'
 
 /** Removes the lists of finished records from these partitions' commits. Returns how many had one. */
 export async function forgetFinished(

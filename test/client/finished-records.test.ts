@@ -8,7 +8,7 @@ import {
   findBaseline,
   finishedMetadata,
   finishedTextOf,
-} from '../../src/client/offset-metadata.ts'
+} from '../../src/records/offset-metadata.ts'
 import { Prng } from '../../src/env/sim/prng.ts'
 
 const SEED = process.env.SEED ?? '1'

@@ -3,7 +3,7 @@
  *
  * Topics are identified by name instead of ID, because an administrator means the topics that have those names now.
  */
-import { applicationMetadata } from '../offset-metadata.ts'
+import { applicationMetadata } from '../../records/offset-metadata.ts'
 import { checkPartitions, INT64_MAX } from '../check-options.ts'
 import type { RequestInputOf } from '../../protocol/apis.ts'
 import { errorByCode } from '../../protocol/errors.ts'
@@ -96,7 +96,9 @@ function fetchBody(
           partitionIndexes: some.map(({ partition }) => partition),
         }))
   const isSeveral = ready.version('OffsetFetch', FETCH_BY_NAME_VERSION_MAX) >= FETCH_SEVERAL_SINCE_VERSION
-  return isSeveral ? { groups: [{ groupId, topics }], requireStable } : { groupId, topics }
+  return isSeveral
+    ? { groups: [{ groupId, topics }], requireStable, keepsFinished: true }
+    : { groupId, topics }
 }
 
 /** @param member - The member that commits. Default: none, which needs an empty group. */

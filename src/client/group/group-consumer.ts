@@ -59,7 +59,7 @@ import {
   type OwnedOffset,
 } from './commits/offsets.ts'
 import type { GroupMetadata, OffsetToCommit } from '../cluster/commit-types.ts'
-import { applicationMetadata } from '../offset-metadata.ts'
+import { applicationMetadata } from '../../records/offset-metadata.ts'
 import { PartitionBaseline } from './commits/partition-baseline.ts'
 import { ExpectedAssignment } from './handover/expected-assignment.ts'
 import { isDeliverable, Progress, type InFlightWork, type TopicPartitionState } from './commits/progress.ts'
@@ -162,8 +162,8 @@ export class GroupConsumer<K = RecordBytes | null, V = RecordBytes | null> {
   readonly #overdue = new Map<number, 'record' | 'listener'>()
   #hasLeft = false
   #isTransforming = false
-  /** Whether the last loop was `runBatches`, or `run` with `orderByKey`. */
-  #looksAhead = false
+  /** Whether the last loop was `runBatches`, or `run` with `orderByKey`. Null before the first loop. */
+  #looksAhead: boolean | null = null
   readonly #hasPendingRequest = (): boolean =>
     this.#membership.hasPendingHeartbeat || this.#offsets.hasPendingCommit
   #closed: Promise<void> | null = null
@@ -225,7 +225,12 @@ export class GroupConsumer<K = RecordBytes | null, V = RecordBytes | null> {
       onUnreachable: (error) => this.#unreachable(error),
       onFailed: (error) => this.#failed(error),
     })
-    this.#offsets = new GroupOffsets(coordinator, this.#membership, config.instanceId)
+    this.#offsets = new GroupOffsets(
+      coordinator,
+      this.#membership,
+      config.instanceId,
+      () => this.#looksAhead !== false,
+    )
     this.#progress = new Progress(cluster.ports.clock, config.handlerTimeoutMs, (workId, owned) =>
       this.#handlerTimedOut(workId, owned),
     )
@@ -744,7 +749,7 @@ export class GroupConsumer<K = RecordBytes | null, V = RecordBytes | null> {
   #mayPass({ topic, partition, offset, owned }: OwnedOffset): boolean {
     const failed = this.#failedRecord
     const isFailed = failed?.topic === topic && failed.partition === partition && failed.offset === offset - 1
-    return !this.#looksAhead || (isFailed && owned.processedOffset === failed.offset)
+    return this.#looksAhead !== true || (isFailed && owned.processedOffset === failed.offset)
   }
 
   /** Whether `#engine` still reads the partition: its revocation has not begun, and this group consumer is open. */

@@ -6,6 +6,7 @@
  * protocol, STALE_MEMBER_EPOCH (KIP-848) · v10 topic ids instead of names (KIP-848)
  */
 import { ZERO_UUID } from '../../bytes/uuid.ts'
+import { OWN_TAG_FIRST } from '../schema/check.ts'
 import { array, int16, int32, int64, message, string, struct, uuid, type Infer } from '../schema/fields.ts'
 
 export const OffsetCommitRequest = message(
@@ -27,6 +28,7 @@ export const OffsetCommitRequest = message(
             committedOffset: int64(), // the offset of the next record to read
             committedLeaderEpoch: int32({ versions: '6+', ignorable: true, fallback: -1 }), // the leader epoch of the last record read; -1 if unknown
             committedMetadata: string({ nullable: '0+' }),
+            finishedRecords: string({ versions: '8+', tag: OWN_TAG_FIRST, ignorable: true, fallback: '' }), // Millrace extension: the records above the offset that the next owner may skip
           }),
         ),
       }),

@@ -6,6 +6,7 @@
  * (KIP-709) · v9 members of the consumer protocol (KIP-848) · v10 topic ids instead of names (KIP-848)
  */
 import { ZERO_UUID } from '../../bytes/uuid.ts'
+import { OWN_TAG_FIRST } from '../schema/check.ts'
 import {
   array,
   bool,
@@ -47,6 +48,7 @@ export const OffsetFetchRequest = message(
       { versions: '8+', fallback: [] },
     ),
     requireStable: bool({ versions: '7+', fallback: false }),
+    keepsFinished: bool({ versions: '6+', tag: OWN_TAG_FIRST, ignorable: true }), // Millrace extension: the sender repeats none of the finished records that the commits list
   },
 )
 export type OffsetFetchRequest = Infer<typeof OffsetFetchRequest>

@@ -45,7 +45,7 @@ export async function handleOffsetFetch(
       ask<FetchedGroup>(
         services,
         query.groupId,
-        (shard) => shard.offsetFetch(query, apiVersion, request.requireStable),
+        (shard) => shard.offsetFetch(query, apiVersion, request),
         (error) => ({ groupId: query.groupId, topics: [], errorCode: errorCode(error) }),
       ),
     ),

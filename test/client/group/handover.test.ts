@@ -1,5 +1,7 @@
 /** The grace of a stop in each loop, and what a failure or a timeout costs other records. On virtual time. */
 import { describe, expect, it } from 'vitest'
+import { listGroupOffsets } from '../../../src/client/admin/admin-group-offsets.ts'
+import { Admin } from '../../../src/client/admin/admin.ts'
 import { json, RejectError, text } from '../../../src/index.ts'
 import { range, repeat, startScene, untilAborted } from './service-scene.ts'
 
@@ -211,6 +213,29 @@ describe('orderByKey', () => {
     }
     expect([await scene.committed(), (await scene.read('dead')).length]).toEqual([3, 1])
   })
+
+  it.each(['consumer', 'classic'])(
+    'shows finished records only until a %s member that skips nothing takes the partition',
+    async (protocol) => {
+      await using scene = await startScene({ t: 1 })
+      const stored = async () => {
+        const requests = Admin.requestsOf(scene.admin)
+        const listing = listGroupOffsets(requests, ['g'], { partitions: [PARTITION] }, true, (text) => text)
+        return (await scene.world.run(listing))[0].offsets[0].metadata
+      }
+      const member = scene.member({ from: 'end', key: text, protocol })
+      void member.run(({ key }, { signal }) => key === 'hot' && untilAborted(signal), { orderByKey: true })
+      await scene.world.clock.advance(3_000)
+      await scene.sendKeys(['hot', 'a', 'a'])
+      await scene.world.clock.advance(6_000)
+      expect([await stored(), await stored()]).toEqual(repeat(expect.stringContaining('finished'), 2))
+      await scene.world.run(member.close())
+      void scene.member({ commit: 'manual', protocol }).run(never)
+      await scene.world.clock.advance(3_000)
+      // Release 0.8.0 reads the count only from this exact text.
+      expect(await stored()).toBe('millrace.partitions=1')
+    },
+  )
 
   it('commits without the finished records if the coordinator refuses their size', async () => {
     await using scene = await startScene({ t: 2 }, { settings: { 'offset.metadata.max.bytes': '100' } })

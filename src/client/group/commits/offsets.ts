@@ -23,7 +23,6 @@ import { isRetriable, type GroupCoordinator } from '../../cluster/group-coordina
 import { UnansweredCommits, type SentOffset } from './unanswered-commits.ts'
 import { nameOf } from '../../cluster/leader-calls.ts'
 import type { Membership } from '../membership/membership.ts'
-import { finishedMetadata } from '../../offset-metadata.ts'
 import { isUncommitted, OBSOLETE } from './processed-offset.ts'
 import type { CommitRequest, TopicPartitionState } from './progress.ts'
 import type { OffsetToCommit } from '../../cluster/commit-types.ts'
@@ -65,10 +64,6 @@ interface Limits {
 
 const UNKNOWN_TOPIC_ID = codeOf('UNKNOWN_TOPIC_ID')
 const UNKNOWN_TOPIC = codeOf('UNKNOWN_TOPIC_OR_PARTITION')
-const TOO_LARGE: ReadonlySet<number> = new Set([
-  codeOf('OFFSET_METADATA_TOO_LARGE'),
-  codeOf('INVALID_COMMIT_OFFSET_SIZE'),
-])
 const NOT_A_MEMBER: ReadonlySet<string> = new Set([
   'UNKNOWN_MEMBER_ID',
   'FENCED_INSTANCE_ID',
@@ -96,6 +91,7 @@ export class GroupOffsets {
   readonly #coordinator: GroupCoordinator
   readonly #membership: Membership
   readonly #instanceId: string | null
+  readonly #skipsFinished: () => boolean
   readonly #commits = new SerialQueue(COMMITS_WAITING_MAX)
   readonly #unanswered: UnansweredCommits
   /** An abort controller for each pending commit. All are aborted if a shutdown exceeds `closeTimeoutMs`. */
@@ -112,7 +108,14 @@ export class GroupOffsets {
    */
   #shortCloseUntilMs = -Infinity
 
-  constructor(coordinator: GroupCoordinator, membership: Membership, instanceId: string | null) {
+  /** @param skipsFinished - Whether the member skips the finished records that a commit lists. If not, a fetch removes the list. */
+  constructor(
+    coordinator: GroupCoordinator,
+    membership: Membership,
+    instanceId: string | null,
+    skipsFinished: () => boolean,
+  ) {
+    this.#skipsFinished = skipsFinished
     this.#coordinator = coordinator
     this.#membership = membership
     this.#instanceId = instanceId
@@ -296,6 +299,7 @@ export class GroupOffsets {
           return {
             ...(version >= GROUPS_SINCE_VERSION ? { groups: [{ ...request, ...member }] } : request),
             ...(waitsForTransactions && version >= STABLE_SINCE_VERSION ? { requireStable: true } : {}),
+            keepsFinished: this.#skipsFinished(),
           }
         },
         { timeoutMs, signal: options.signal },
@@ -332,8 +336,6 @@ export class GroupOffsets {
     limits: Limits,
   ): Promise<void> {
     if (offsets.length === 0) return
-    /** The partitions whose finished records are left out, because the coordinator has refused their size. */
-    const shortened = new Set<TopicPartitionState>()
     const outcome = await this.#coordinator.withRetries(attempted, limits, async (timeoutMs) => {
       const { epoch, memberId } = this.#membership
       const present = offsets.filter(({ owned }) => !owned.isUnassigned)
@@ -345,8 +347,8 @@ export class GroupOffsets {
         ({ partition, offset, metadata, owned, finished = '' }) => ({
           partitionIndex: partition,
           committedOffset: offset,
-          committedMetadata:
-            metadata ?? owned.defaultMetadata + finishedMetadata(shortened.has(owned) ? '' : finished),
+          committedMetadata: metadata ?? owned.defaultMetadata,
+          finishedRecords: typeof metadata === 'string' ? '' : finished,
         }),
       )
       const body = {
@@ -371,8 +373,6 @@ export class GroupOffsets {
           throw error
         })
       let hasDeletedTopic = false
-      let tooLarge: ClientError | undefined
-      const shortenedCount = shortened.size
       for (const { name, topicId, partitions } of response.topics) {
         for (const { errorCode, partitionIndex } of partitions) {
           if (errorCode === 0) continue
@@ -388,14 +388,9 @@ export class GroupOffsets {
             failed !== undefined &&
             this.#coordinator.cluster.seemsDeleted(failed.topic, failed.owned.topicId)
           if (errorCode === UNKNOWN_TOPIC_ID || isDeleted) hasDeletedTopic = true
-          else if (TOO_LARGE.has(errorCode) && failed?.finished && !shortened.has(failed.owned))
-            shortened.add(failed.owned)
-          else if (TOO_LARGE.has(errorCode)) tooLarge ??= brokerError(attempted, errorCode, null, failed)
           else if (!(await this.#checkErrorCode(attempted, errorCode, limits, failed))) return null
         }
       }
-      if (shortened.size > shortenedCount) return null
-      if (tooLarge !== undefined) throw tooLarge
       return hasDeletedTopic ? 'but for topics that are no more' : 'all'
     })
     this.#shortCloseUntilMs = -Infinity

@@ -12,7 +12,7 @@
 import { askAnyBroker } from '../../cluster/any-broker.ts'
 import type { Cluster } from '../../cluster/cluster.ts'
 import type { StartPosition } from '../../consumer/consumer-options.ts'
-import { baselineMetadata, findBaseline } from '../../offset-metadata.ts'
+import { baselineMetadata, findBaseline } from '../../../records/offset-metadata.ts'
 import type { SubscriptionFields } from '../group-options.ts'
 import type { CommittedOffset, GroupOffsets, OwnedPartition } from './offsets.ts'
 

@@ -379,18 +379,31 @@ export class GroupShard {
     return this.#context.write([], marker)
   }
 
-  /** @param apiVersion - The version of the OffsetFetch request. */
+  /**
+   * A member fetches a partition's offset before it reads the partition. Unless it skips the finished records that the commit lists, the
+   * list is removed first (G14). Otherwise the member could repeat an older record of a key and leave without a commit, and the next
+   * owner would skip the newer ones.
+   *
+   * @param apiVersion - The version of the OffsetFetch request.
+   */
   async offsetFetch(
     query: OffsetQuery,
     apiVersion: number,
-    requireStable = false,
+    { requireStable = false, keepsFinished = false } = {},
   ): Promise<{ groupId: string; topics: FetchedTopic[]; errorCode: number }> {
     const { groupId, memberId, memberEpoch, topics } = query
-    const fault = this.#groups.find(groupId)?.findFetchFault({ memberId, memberEpoch }) ?? null
+    const group = this.#groups.find(groupId)
+    const fault = group?.findFetchFault({ memberId, memberEpoch }) ?? null
     if (fault !== null) return { groupId, topics: [], errorCode: errorCode(fault) }
     const byId = apiVersion >= FETCH_BY_ID_VERSION
     const fetched = this.#offsets.query(groupId, topics, this.#context.image(), byId)
     if (requireStable) this.#offsets.hideUnstable(groupId, fetched, this.#context.image(), byId)
+    const mayBeMember = memberId !== null || (topics !== null && group?.hasClassicMembers === true)
+    const records =
+      mayBeMember && !keepsFinished
+        ? this.#offsets.removeFinished(groupId, fetched, this.#context.image(), byId)
+        : []
+    if (records.length > 0) await this.#context.write(records)
     await this.#context.read()
     return { groupId, topics: fetched, errorCode: errorCode('NONE') }
   }

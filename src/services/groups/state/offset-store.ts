@@ -18,10 +18,12 @@
  * (before v5) is ignored, because the record version that stores it has no topic ID.
  */
 import { REDRIVE_GROUP_SUFFIX } from '../../../records/dead-letter-marks.ts'
+import { finishedMetadata, withoutFinished } from '../../../records/offset-metadata.ts'
 import type { Expiry } from '../../../base/expiry.ts'
 import { utf8Size } from '../../../bytes/utf8.ts'
 import { ZERO_UUID } from '../../../bytes/uuid.ts'
 import type { ClusterImage, TopicImage } from '../../../metadata/cluster-image.ts'
+import { FINISHED_RECORDS_LEVEL, isVersionFinalized } from '../../../metadata/features.ts'
 import type { RequestOf, ResponseOf } from '../../../protocol/apis.ts'
 import { errorCode, type ErrorName } from '../../../protocol/errors.ts'
 import type { CoordinatorRecordOf, CoordinatorValueOf } from './records/coordinator-record.ts'
@@ -31,7 +33,14 @@ import { PendingOffsets } from './pending-offsets.ts'
 export type OffsetRecord = CoordinatorRecordOf<'OffsetCommit'>
 type CommittedOffset = CoordinatorValueOf<'OffsetCommit'>
 
-export type CommitTopic = RequestOf<'OffsetCommit'>['topics'][number]
+type RequestedTopic = RequestOf<'OffsetCommit'>['topics'][number]
+/** A transaction's commit lists no finished records. */
+type CommitPartition = Omit<RequestedTopic['partitions'][number], 'finishedRecords'> & {
+  readonly finishedRecords?: string
+}
+export type CommitTopic = Omit<RequestedTopic, 'partitions'> & {
+  readonly partitions: readonly CommitPartition[]
+}
 export type CommittedTopic = ResponseOf<'OffsetCommit'>['topics'][number]
 export type FetchTopic = RequestOf<'OffsetFetch'>['groups'][number]['topics'] extends (infer T)[] | null
   ? T
@@ -146,6 +155,28 @@ export class OffsetStore {
           : offset,
       )
     }
+  }
+
+  /** Removes the lists of finished records from a response. Returns the records that remove them from the store. */
+  removeFinished(
+    group: string,
+    topics: readonly FetchedTopic[],
+    image: ClusterImage,
+    byId: boolean,
+  ): OffsetRecord[] {
+    const records: OffsetRecord[] = []
+    for (const result of topics)
+      for (const offset of result.partitions) {
+        const metadata = withoutFinished(offset.metadata ?? '')
+        if (metadata === (offset.metadata ?? '')) continue
+        offset.metadata = metadata
+        const key = { group, topic: findTopic(image, result, byId)!.name, partition: offset.partitionIndex }
+        const stored = this.#groups.get(group)!.get(key.topic)!.get(key.partition)!
+        // A record would supersede the offset of an open transaction.
+        if (!this.#pending.has(key))
+          records.push({ kind: 'OffsetCommit', key, value: { ...stored, metadata } })
+      }
+    return records
   }
 
   #apply(record: OffsetRecord): void {
@@ -411,15 +442,22 @@ function commitRecord(
   groupId: string,
   topic: TopicImage,
   partition: CommitTopic['partitions'][number],
-  { nowMs }: CommitOptions,
+  { image, metadataBytesMax, nowMs }: CommitOptions,
 ): OffsetRecord {
+  const given = partition.committedMetadata ?? ''
+  const withFinished = given + finishedMetadata(partition.finishedRecords ?? '')
+  // A coordinator of an earlier release would show the list to every member. Without it, the records are only repeated.
+  const isListed =
+    withFinished !== given &&
+    isVersionFinalized(image, FINISHED_RECORDS_LEVEL) &&
+    !isTooLarge(withFinished, metadataBytesMax)
   return {
     kind: 'OffsetCommit',
     key: { group: groupId, topic: topic.name, partition: partition.partitionIndex },
     value: {
       offset: partition.committedOffset,
       leaderEpoch: partition.committedLeaderEpoch,
-      metadata: partition.committedMetadata ?? '',
+      metadata: isListed ? withFinished : given,
       commitTimestamp: nowMs,
       expireTimestamp: -1,
       topicId: topic.id,

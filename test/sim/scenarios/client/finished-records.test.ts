@@ -67,6 +67,7 @@ class Play {
     options = {},
     ordersByKey = true,
     concurrency = 8,
+    isLate = false,
   } = {}) {
     const name = `member-${this.#count++}`
     const client = this.cluster.client(name)
@@ -88,6 +89,7 @@ class Play {
       own.push(value)
       this.handled.push(value)
     }
+    if (isLate) await this.world.run(consumer.ready())
     const running = consumer.run(handler, { orderByKey: ordersByKey, concurrency })
     await this.world.run(consumer.ready())
     if (isOver === undefined) await this.world.pass(this.random.between(250, 700))
@@ -167,6 +169,19 @@ const EVENTS = {
   async 'a member that skips nothing'(play) {
     await play.serve()
     await play.serve({ ordersByKey: false, isOver: (own) => own.length >= 12 })
+  },
+  async 'a member that skips nothing, and starts its loop after the assignment'(play) {
+    await play.serve()
+    await play.serve({ ordersByKey: false, isLate: true, isOver: (own) => own.length >= 12 })
+  },
+  async 'a member that skips nothing, and leaves without a commit'(play) {
+    await play.serve()
+    await play.serve({ ordersByKey: false, options: { commit: 'manual' }, isOver: (own) => own.length >= 12 })
+  },
+  async 'a member that starts its loop after the assignment'(play) {
+    await play.serve()
+    await play.serve({ isLate: true })
+    return { repeatsMax: 0 }
   },
   /** Such a member ignores the metadata, and replaces it only when it commits another offset. */
   async 'a member of 0.8.0'(play) {

@@ -1,6 +1,7 @@
 /**
- * The commit metadata that a group member stores when the application gives none: `millrace.partitions=<count>`
- * (group/commits/partition-baseline.ts), `;millrace.finished=<text>` (finished-records.ts), both, or neither.
+ * The commit metadata of a group member whose application gives none: `millrace.partitions=<count>`
+ * (client/group/commits/partition-baseline.ts), `;millrace.finished=<text>` (client/finished-records.ts), both, or neither.
+ * The member writes the first part. The coordinator adds the second, and removes it for a member that would not skip those records.
  */
 const OWN_METADATA = /^(?:millrace\.partitions=(\d{1,9}))?(?:;millrace\.finished=(.*))?$/
 
