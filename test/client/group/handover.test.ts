@@ -1,7 +1,9 @@
 /** The grace of a stop in each loop, and what a failure or a timeout costs other records. On virtual time. */
-import { describe, expect, it } from 'vitest'
+import { describe, expect, it, onTestFinished, vi } from 'vitest'
 import { listGroupOffsets } from '../../../src/client/admin/admin-group-offsets.ts'
 import { Admin } from '../../../src/client/admin/admin.ts'
+import { ClientError } from '../../../src/client/client-error.ts'
+import { ReadyLink } from '../../../src/client/cluster/broker-link.ts'
 import { json, RejectError, text } from '../../../src/index.ts'
 import { range, repeat, startScene, untilAborted } from './service-scene.ts'
 
@@ -386,6 +388,29 @@ describe('orderByKey', () => {
       producer.transaction((tx) => tx.sendOffsets(member.groupMetadata(), [{ ...PARTITION, offset: 3 }])),
     )
     await scene.world.clock.advance(6_000)
+    expect(await scene.committed()).toBe(3)
+  })
+
+  it("does not repeat an unconfirmed completion over a transaction's newer offset", async () => {
+    await using scene = await startScene({ t: 1 })
+    await scene.sendKeys(distinctKeys(3))
+    const member = scene.member({ commit: 'manual', commitIntervalMs: 20_000 })
+    void member.run(({ offset }) => offset === 0 && scene.sleep(4_000), { orderByKey: true })
+    await scene.world.clock.advance(2_000)
+    await scene.world.run(member.commit([{ ...PARTITION, offset: 2 }]))
+    const { request } = ReadyLink.prototype
+    const spy = vi.spyOn(ReadyLink.prototype, 'request').mockImplementation(async function (api, ...rest) {
+      if (api !== 'OffsetCommit') return request.call(this, api, ...rest)
+      throw new ClientError('CLIENT_DISCONNECTED', 'The connection was lost', { retriable: true })
+    })
+    onTestFinished(() => spy.mockRestore())
+    await scene.world.run(() => scene.events('client.commit_failed').length > 0)
+    spy.mockRestore()
+    const producer = scene.driver.producer({ transactionalId: 'tx' })
+    await scene.world.run(
+      producer.transaction((tx) => tx.sendOffsets(member.groupMetadata(), [{ ...PARTITION, offset: 3 }])),
+    )
+    await scene.world.run(member.close())
     expect(await scene.committed()).toBe(3)
   })
 

@@ -151,13 +151,13 @@ export class GroupOffsets {
         { signal, timeoutMs: UNDO_TIMEOUT_MS },
       )
       const current = new Map(stored.map((one) => [nameOf(one), one.offset]))
-      for (const { owned, request } of requested)
-        if (
-          owned.request === request &&
-          current.get(nameOf(owned)) !== owned.committed &&
-          !owned.hasUnconfirmedCommit
-        )
-          owned.request = null
+      for (const { owned, request, offset } of requested) {
+        const found = current.get(nameOf(owned)) ?? -1
+        const committed = owned.committed ?? -1
+        // An unconfirmed commit is an earlier attempt to complete this request, so its offset is at most the present one.
+        const lastOwnOffset = owned.hasUnconfirmedCommit ? offset : committed
+        if (owned.request === request && (found < committed || found > lastOwnOffset)) owned.request = null
+      }
       await send(requested.filter(({ owned, request }) => owned.request === request))
     }
     await this.#run(task, { timeoutMs: UNDO_TIMEOUT_MS })
