@@ -50,7 +50,7 @@ export function restorePointsCommand(context: Context): Command {
     .action((options: ConfirmedOptions) =>
       withClient(context, options, async (client) => {
         const effect =
-          'This deletes the points that are kept for "branch" or "unrestored", and the records that only they hold'
+          'This deletes the points that are kept for "branch" or "unrestored", and the records that only they hold. If this cluster is a copy, the original loses them too'
         await requireConfirmation(context, options, { action: 'release earlier generations', effect })
         const points = await client.admin().releaseBucketHistory()
         await print(options, points)
@@ -72,7 +72,7 @@ export function claimBucketCommand(context: Context): Command {
   const command = new Command('claim-bucket')
     .summary('end a conflict over the bucket in favour of this cluster')
     .description(
-      'Keep the bucket for this cluster. Clusters that run on copies of its disks never write to it again.',
+      'Keep the bucket for this cluster. Clusters that run on copies of its disks never upload to it again.',
     )
     .addOption(yesOption())
   return addConnectOptions(command).action((options: ConfirmedOptions) =>

@@ -840,7 +840,7 @@ export class Admin {
 
   /**
    * Deletes what earlier generations of the cluster (earlier periods of ownership of the bucket) have left in the bucket:
-   * diverged histories, and topics that were not restored.
+   * diverged histories, and topics that were not restored. It fails while a cluster with a copy of the same disks runs on one of them.
    *
    * @returns The restore points of those generations.
    */

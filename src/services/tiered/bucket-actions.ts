@@ -2,6 +2,7 @@
  * Serves ManageBucket on the active controller. Its actions list and pin restore points, resolve a conflict between two clusters
  * that use the bucket, and release the objects kept from earlier generations (periods of ownership of the bucket) for deletion.
  */
+import { sleep } from '../../base/wait.ts'
 import type { Controller } from '../../controller/controller.ts'
 import { outcomeOf, Rejection, SUCCESS } from '../../controller/operation.ts'
 import type { Clock } from '../../env/index.ts'
@@ -10,11 +11,11 @@ import { quote } from '../../metadata/config-table.ts'
 import type { RequestOf, ResponseOf } from '../../protocol/apis.ts'
 import { BucketAction } from '../../protocol/messages/remote-logs.ts'
 import { findKept, type ListedPoint, type Points } from './store/kept-points.ts'
-import { PIN } from './store/layout.ts'
-import { writeMarker } from './store/ownership.ts'
+import { PIN, RIVAL_HEARTBEAT } from './store/layout.ts'
+import { readHeartbeat, writeMarker } from './store/ownership.ts'
 import { branchKey } from './store/restore-points.ts'
 import { REHEARSAL, type BucketKeeper } from './bucket-keeper.ts'
-import type { Bucket } from './bucket.ts'
+import { silenceMsFor, type Bucket } from './bucket.ts'
 
 const PINS_MAX = 100
 
@@ -55,6 +56,8 @@ async function list(parts: ActionParts): Promise<Described> {
 
 async function change(parts: ActionParts, { action, pointId }: Request): Promise<Described> {
   const { bucket, keeper } = parts
+  // Wait first, so that the checks below are current.
+  const hasRival = action === BucketAction.RELEASE && (await isRivalRunning(parts))
   const view = await bucket.check()
   const { standing } = bucket
   if (action === BucketAction.CLAIM && ['conflict', 'displaced', 'ahead', 'behind'].includes(standing)) {
@@ -66,11 +69,23 @@ async function change(parts: ActionParts, { action, pointId }: Request): Promise
     throw invalid(bucket.findProblem() ?? 'Cannot use the bucket: it is not claimed yet')
   if (action === BucketAction.CLAIM) return []
   await keeper.bucketLease.checkSite(view)
+  if (hasRival)
+    throw invalid(
+      'Cannot release earlier generations: another cluster with a copy of the same disks is running, and needs their records. Stop it for good, or release nothing',
+    )
   const found = await keeper.sweeper.catalog.read()
   if (action === BucketAction.RELEASE) return release(parts, found)
   if (action !== BucketAction.PIN && action !== BucketAction.UNPIN)
     throw invalid(`Cannot manage the bucket: action ${action} is unknown`)
   return setPin(parts, found, pointId, action === BucketAction.PIN)
+}
+
+/** Whether a cluster of an earlier generation still sends heartbeats. Their timestamps cannot tell, because clocks differ. */
+async function isRivalRunning({ bucket, clock }: ActionParts): Promise<boolean> {
+  const heartbeat = await readHeartbeat(bucket.store, RIVAL_HEARTBEAT)
+  if (heartbeat === null) return false
+  await sleep(clock, silenceMsFor(heartbeat))
+  return (await readHeartbeat(bucket.store, RIVAL_HEARTBEAT))?.id !== heartbeat.id
 }
 
 async function setPin(parts: ActionParts, found: Points, id: string, isPinned: boolean): Promise<Described> {

@@ -10,6 +10,9 @@
  * The other clone deletes nothing during its first heartbeats, which last longer than the watch.
  *
  * A clone of a stopped cluster finds only heartbeats of its own history. It watches too if they come from another site (site.ts).
+ *
+ * A clone that has lost the bucket still reads the objects of its own history. It says so in a heartbeat object of its own, which
+ * keeps the owner from releasing them (bucket-actions.ts).
  */
 import type { SerialQueue } from '../../base/serial-queue.ts'
 import type { RemoteSettings } from '../../broker/config/remote-settings.ts'
@@ -26,7 +29,7 @@ import { ObjectStoreError } from '../../env/object-store.ts'
 import type { Machine } from '../../env/machine.ts'
 import { liveBrokers } from '../../metadata/cluster-image.ts'
 import { newClaim, type BucketClaim } from '../../metadata/remote-logs.ts'
-import { CONFLICT, OWNERS, padded } from './store/layout.ts'
+import { CONFLICT, OWNERS, padded, RIVAL_HEARTBEAT } from './store/layout.ts'
 import {
   claimPrefix,
   isInHistory,
@@ -139,7 +142,9 @@ export class BucketLease {
     const claim = controller.image.bucketClaim
     const standing = standingOf(view, claim)
     if (standing === 'unclaimed' || standing === 'foreign') return queue.run(() => this.#claim())
-    if (claim === null || standing === 'rehearsal' || standing === 'displaced' || standing === 'ahead') return
+    if (claim === null || standing === 'rehearsal' || standing === 'ahead') return
+    if (claim.generation < view.owner!.generation) await this.#sendHeartbeat(claim, RIVAL_HEARTBEAT)
+    if (standing === 'displaced') return
     if (run.watch?.generation !== claim.generation) run.watch = null
     if (standing === 'owner' && run.watch === null) {
       // On the first heartbeat, also check the newest restore point, which can be more recent than the last heartbeat.
@@ -285,19 +290,23 @@ export class BucketLease {
     if (tick !== null) run.heartbeatCount++
   }
 
-  #sendHeartbeat(claim: BucketClaim): Promise<void> {
+  #sendHeartbeat(claim: BucketClaim, key?: string): Promise<void> {
     const { clock, random } = this.#env
     const { unguarded, periodMs } = this.#parts.bucket
     const timestampMs = Math.floor(clock.wallTimeMs())
     const { earlierSite } = this.#run
-    return writeHeartbeat(unguarded, {
-      id: random.uuid(),
-      timestampMs,
-      periodMs,
-      place: placeOf(claim),
-      // Until a move is ruled out, the next controller must still find the earlier site.
-      site: earlierSite ? toStoredSite(earlierSite) : this.#site(),
-    })
+    return writeHeartbeat(
+      unguarded,
+      {
+        id: random.uuid(),
+        timestampMs,
+        periodMs,
+        place: placeOf(claim),
+        // Until a move is ruled out, the next controller must still find the earlier site.
+        site: earlierSite ? toStoredSite(earlierSite) : this.#site(),
+      },
+      key,
+    )
   }
 
   async #watch(run: Run, view: TimedView, { generation }: BucketClaim, isMove: boolean): Promise<void> {

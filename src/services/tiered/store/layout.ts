@@ -4,6 +4,7 @@
  *   owners/<generation>                                     created once; the highest names the cluster that may write
  *   owners/<generation>.conflict                            two running clusters claim that generation
  *   heartbeat                                               rewritten while that cluster runs
+ *   rival-heartbeat                                         rewritten while a cluster with the same disks runs, and is not the owner
  *   restore-points/<generation>-<sequence>-<timestamp>
  *   restore-points/<generation>-<sequence>-<timestamp>.pin  keeps that point
  *   restore-points/<generation>.branch                      keeps everything that was written up to that generation
@@ -18,6 +19,7 @@ import { writerEpochOf, type RemoteLogImage } from '../../../metadata/remote-log
 
 export const OWNERS = 'owners/'
 export const HEARTBEAT = 'heartbeat'
+export const RIVAL_HEARTBEAT = 'rival-heartbeat'
 export const RESTORE_POINTS = 'restore-points/'
 export const CONFLICT = '.conflict'
 export const PIN = '.pin'

@@ -146,12 +146,16 @@ export function writeMarker(store: ObjectStore, key: string, nowMs: number): Pro
   return store.put(key, [encodeObject(MarkerObject, { timestampMs: Math.floor(nowMs) })])
 }
 
-export function writeHeartbeat(store: ObjectStore, heartbeat: Heartbeat): Promise<void> {
-  return store.put(HEARTBEAT, [encodeObject(HeartbeatObject, heartbeat)])
+export function writeHeartbeat(
+  store: ObjectStore,
+  heartbeat: Heartbeat,
+  key: string = HEARTBEAT,
+): Promise<void> {
+  return store.put(key, [encodeObject(HeartbeatObject, heartbeat)])
 }
 
-export function readHeartbeat(store: ObjectStore): Promise<Heartbeat | null> {
-  return unlessLost(readObject(store, HEARTBEAT, HeartbeatObject))
+export function readHeartbeat(store: ObjectStore, key: string = HEARTBEAT): Promise<Heartbeat | null> {
+  return unlessLost(readObject(store, key, HeartbeatObject))
 }
 
 /** A view of `store` whose writes first call `checkOwner`, which throws unless this cluster owns the prefix. */

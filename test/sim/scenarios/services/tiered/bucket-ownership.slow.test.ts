@@ -356,6 +356,7 @@ it.each(seeds)('O5: no mix of faults deletes what a cluster or a kept point need
   const random = cluster.simulation.stream('faults')
   const lost = new Set()
   const others = []
+  const running = []
   let copyCount = 0
   let nextIndex = 30
   const produce = () => world.produce('t', nextIndex, (nextIndex += random.below(12)))
@@ -371,6 +372,7 @@ it.each(seeds)('O5: no mix of faults deletes what a cluster or a kept point need
       await world.run(copy.admin.deleteTopics(['t']))
       await cluster.pass(random.between(8, 12) * DELAY_MS)
       if (random.chance(0.5)) copy.node.crash()
+      else running.push(copy)
       await world.run(world.admin.claimBucket())
     },
     async oldDisk() {
@@ -408,6 +410,9 @@ it.each(seeds)('O5: no mix of faults deletes what a cluster or a kept point need
     pin: () => world.run(world.admin.pinRestorePoint()),
     async release() {
       others.length = 0
+      if (running.length > 0)
+        await expect(world.run(world.admin.releaseBucketHistory()), 'O9').rejects.toThrow('is running')
+      for (const { node } of running.splice(0)) node.crash()
       await world.run(world.admin.releaseBucketHistory())
     },
     async copyOfThePast() {

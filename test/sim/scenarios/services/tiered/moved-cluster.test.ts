@@ -64,6 +64,26 @@ it.each(Object.keys(HEARTBEATS))(
   },
 )
 
+it('O9: releases nothing while the original runs, even after the copy has claimed the bucket', async () => {
+  const { world } = await stoppedWorld('as it was left')
+  const { cluster } = world
+  const copy = await world.startOther('copy', cluster.host(1).node.disk.backUp())
+  await world.run(copy.admin.deleteTopics(['t']))
+  await point(world, copy.admin)
+  await world.run(cluster.revive(cluster.host(1)))
+  await cluster.pass(10 * DELAY_MS)
+  await world.run(copy.admin.claimBucket())
+  await point(world, copy.admin)
+  const release = () => world.run(copy.admin.releaseBucketHistory().catch(({ message }) => message))
+  expect(await release()).toContain('another cluster with a copy of the same disks is running')
+  await cluster.pass(20 * DELAY_MS)
+  world.check()
+  expect(await world.offsetsIn('t'), 'O9').toEqual(range(0, 40))
+
+  await world.run(cluster.end(cluster.host(1), 'close'))
+  expect((await release()).map(({ id }) => id)).toContainEqual(expect.stringMatching(/^1-/))
+})
+
 it.each(Object.keys(HEARTBEATS))(
   'a cluster that restarts in place keeps its generation, heartbeat %s',
   async (heartbeat) => {
