@@ -32,12 +32,15 @@ export interface StoredCancellations {
   readonly isAuthorized: boolean
   /** The IDs of the last CancelJob requests that cancelled a job. */
   readonly requestIds: number[]
+  /** The unfinished jobs that have replaced others, each with the offset of the oldest of those. */
+  readonly replacements: { offset: number; firstOffset: number }[]
 }
 
 export const NO_CANCELLATIONS: StoredCancellations = {
   unreported: new Uint8Array(),
   isAuthorized: false,
   requestIds: [],
+  replacements: [],
 }
 
 /**

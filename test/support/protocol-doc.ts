@@ -19,6 +19,7 @@ const DEVIATIONS = [
   'Fetch version 18 has Millrace-specific tagged fields for replication: `inFlightCount` (tag 30), `isUnread` (tag 31) and, per partition, `durableOffset` (tag 30) and `isFull` (tag 31).',
   'Produce requests have a Millrace-specific tagged field for each partition, `requiredChecks` (tag 30): bit 0 requires `conditional.append.enable`, bit 1 `fencing.lock`, bit 2 `key.condition.enable`, and bit 3 `deduplication.window.ms`.',
   'Produce and ListOffsets requests have a Millrace-specific tagged field for each partition, `partitionCount` (tags 31 and 30), which [protects key conditions from added partitions](coordination-design.md#added-partitions).',
+  'OffsetCommit requests have the Millrace-specific tagged field `finishedRecords` for each partition, and OffsetFetch requests have `keepsFinished` (both tag 30). They store and keep a [list of finished records](formats.md#commit-metadata).',
   'A mirrored or restored topic names the topic that it was copied from in `sourceTopicId`, a Millrace-specific tagged field of Metadata responses (tag 30).',
   'A broker without a live session names itself in `cutOffNodeId`, a Millrace-specific tagged field of Metadata responses (tag 30). If it knows no controller, it names another broker as that.',
   'FindCoordinator key type 100 names the coordinator of the key store, which serves the APIs from 1010 to 1018.',

@@ -178,9 +178,8 @@ export class OutcomeSender {
     const query = { name: new TextEncoder().encode(job.name ?? ''), offset: NO_JOB }
     try {
       const [newest] = (await findJobs(lookup, this.#layout.groupId, job, [query])).found
-      return newest!.offset >= job.offset && newest!.firstOffset <= job.offset
-        ? { ...job, firstOffset: newest!.firstOffset }
-        : job
+      const firstOffset = Math.max(newest!.firstOffset, newest!.provenOffset)
+      return newest!.offset >= job.offset && firstOffset <= job.offset ? { ...job, firstOffset } : job
     } catch (error) {
       if (error instanceof ClientError) return job
       throw error

@@ -124,6 +124,7 @@ export const FindJobsResponse = message('FindJobsResponse', VERSION_0, {
       pendingOffset: int64({ tag: OWN_TAG_FIRST, fallback: NO_JOB }),
       watchedOffset: int64({ tag: OWN_TAG_FIRST + 1, fallback: NO_JOB }), // the job that was added to the watch
       isUnread: bool({ tag: OWN_TAG_FIRST + 2 }), // no worker has had the job, so it has no progress
+      provenOffset: int64({ tag: OWN_TAG_FIRST + 3, fallback: NO_JOB }), // if `firstOffset` is unknown: the oldest job that is known to be replaced, or its own offset
     }),
   ),
   nameCount: int32({ tag: OWN_TAG_FIRST }), // the partition's unfinished jobs that have a name, if `countsNames` was set

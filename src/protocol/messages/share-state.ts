@@ -54,7 +54,15 @@ export const keyOrderShape = {
 }
 
 /** See `StoredCancellations` in src/queue-model/stored-types.ts. A broker of 0.7.0 ignores these fields. */
-export const cancellationsShape = { unreported: bytes(), isAuthorized: bool(), requestIds: array(int64()) }
+export const cancellationsShape = {
+  unreported: bytes(),
+  isAuthorized: bool(),
+  requestIds: array(int64()),
+  replacements: array(struct({ offset: int64(), firstOffset: int64() }), {
+    tag: OWN_TAG_FIRST,
+    fallback: [],
+  }), // A broker of 0.8.0 ignores this field.
+}
 
 /** The limit that keeps a share partition from delivering its newer records. */
 export const REACHED_LIMITS = { none: 0, retries: 1, keys: 2 } as const

@@ -1,6 +1,7 @@
 /**
  * What a share partition remembers of the jobs that users have cancelled: the jobs whose outcomes are not written yet, and the IDs of
- * the last requests. Both are stored in the same write as the cancellation, so a new leader has them. Control plane.
+ * the last requests. Of the jobs that a replacement has cancelled, it remembers the oldest. All are stored in the same write as the
+ * cancellation, so a new leader has them. Control plane.
  *
  *   cancellation committed ─► outcome committed ─► offset forgotten
  *
@@ -26,6 +27,8 @@ const UNREPORTED_BYTES_MAX = 32_768
 const PASS_COUNT_MAX = 5000
 /** How many request IDs are kept in memory and in the stored state, and for how long. A connection has one request in flight. */
 const REQUEST_IDS = { keptCount: 4096, storedCount: 128, keptMs: 120_000 }
+/** How many of the newest replacements are kept. Each write of the state has all of them, at 17 bytes each. */
+const REPLACEMENTS_MAX = 1000
 const RETRY_BACKOFF = { initialMs: 100, maxMs: 2000 }
 /** How long the removal of reported offsets waits for another write of the state, in ms. */
 const FORGET_AFTER_MS = 250
@@ -33,6 +36,7 @@ const ALL: OffsetSpan = { startOffset: 0, endOffset: Infinity }
 
 export interface CancellationsOwner extends OutcomeSource {
   readonly consumers: () => readonly Requester[]
+  readonly isUnfinished: (offset: number) => boolean
   readonly commit: () => Promise<ErrorName>
   readonly onReported: (spans: readonly OffsetSpan[]) => void
 }
@@ -43,6 +47,8 @@ export class Cancellations {
   readonly #unreported: OffsetRuns
   /** When each request was served or loaded, on the monotonic clock. Oldest first. */
   readonly #requestTimes: Map<number, number>
+  /** By the offset of a replacement: that of the oldest job that it has replaced. Oldest entry first. */
+  readonly #firstOffsets = new Map<number, number>()
   /** Whether a user who may write the outcomes has been seen since `#unreported` was last empty. */
   #isAuthorized: boolean
   #pass: Promise<boolean> | null = null
@@ -58,6 +64,8 @@ export class Cancellations {
     this.#unreported = OffsetRuns.unpack(stored.unreported)
     // The log may have lost its end, and will then reuse those offsets.
     this.#unreported.set({ ...ALL, startOffset: owner.partition.log.logEndOffset }, false)
+    for (const { offset, firstOffset } of stored.replacements)
+      if (offset < owner.partition.log.logEndOffset) this.#firstOffsets.set(offset, firstOffset)
     this.#isAuthorized = stored.isAuthorized && this.#unreported.count > 0
     this.#requestTimes = new Map(stored.requestIds.map((id) => [id, nowMs]))
   }
@@ -68,7 +76,11 @@ export class Cancellations {
   }
 
   toStored(): StoredCancellations {
-    if (this.#unreported.count + this.#requestTimes.size === 0) return NO_CANCELLATIONS
+    for (const offset of this.#firstOffsets.keys())
+      if (!this.#owner.isUnfinished(offset) && !this.#unreported.has(offset))
+        this.#firstOffsets.delete(offset)
+    if (this.#unreported.count + this.#requestTimes.size + this.#firstOffsets.size === 0)
+      return NO_CANCELLATIONS
     const startMs = this.#ports.clock.monotonicMs() - REQUEST_IDS.keptMs
     for (const [id, timeMs] of this.#requestTimes) {
       if (timeMs > startMs && this.#requestTimes.size <= REQUEST_IDS.keptCount) break
@@ -78,7 +90,21 @@ export class Cancellations {
       unreported: this.#unreported.pack(),
       isAuthorized: this.#isAuthorized,
       requestIds: [...this.#requestTimes.keys()].slice(-REQUEST_IDS.storedCount),
+      replacements: Array.from(this.#firstOffsets, ([offset, firstOffset]) => ({ offset, firstOffset })),
     }
+  }
+
+  /** Notes the oldest job that a committed job has replaced. Only the tokens of jobs from that one on may read its outcomes. */
+  noteReplacement(offset: number, firstOffset: number): void {
+    if (!this.#owner.config().storesOutcomes) return
+    this.#firstOffsets.set(offset, firstOffset)
+    if (this.#firstOffsets.size > REPLACEMENTS_MAX)
+      this.#firstOffsets.delete(this.#firstOffsets.keys().next().value!)
+  }
+
+  /** The oldest job that this job is known to have replaced, or else its own offset. */
+  firstOffsetOf(offset: number): number {
+    return this.#firstOffsets.get(offset) ?? offset
   }
 
   /** For each of a request's jobs, whether this or an earlier attempt of the request has cancelled it. */

@@ -14,6 +14,7 @@ export type FoundJob = ResponseOf<'FindJobs'>['found'][number]
 const NOT_FOUND: FoundJob = {
   offset: NO_JOB,
   firstOffset: NO_JOB,
+  provenOffset: NO_JOB,
   timestamp: 0,
   state: 0,
   deliveryCount: 0,
@@ -45,14 +46,15 @@ export async function findJobs(source: LookupSource, queries: JobQueries): Promi
     const job =
       entry !== null && entry.offset < logEndOffset ? window.findJob(entry.offset, entry.dueMs) : null
     if (entry === null || job === null) return NOT_FOUND
-    const { offset, firstOffset, timestamp } = entry
+    const { offset, firstOffset, timestamp, mayStartEarlier = false } = entry
     const isWithheld = names.isWithheld(offset)
     const state = isWithheld ? JOB_STATES.waiting : STATE_BITS[job.state]!
     const { deliveryCount, dueMs, reason: error } = job
     return {
       ...NOT_FOUND,
       offset,
-      firstOffset,
+      firstOffset: mayStartEarlier ? 0 : firstOffset,
+      provenOffset: mayStartEarlier ? firstOffset : NO_JOB,
       timestamp,
       state,
       deliveryCount,

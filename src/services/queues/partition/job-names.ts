@@ -30,6 +30,7 @@ import {
   RecordState,
 } from '../../../queue-model/record-ranges.ts'
 import { batchesOf, loadCodecs } from './acquisition.ts'
+import type { Cancellations } from './cancellations.ts'
 
 /** The estimated memory of a name, besides its text. */
 const ENTRY_BYTES = 200
@@ -66,8 +67,10 @@ export interface NamedJob {
 }
 
 export interface NameEntry extends NamedJob {
-  /** The offset of the oldest job that this job replaced, directly or indirectly. Its own offset if it replaced none, and 0 if unknown. */
+  /** The offset of the oldest job that this job is known to have replaced, directly or indirectly, or else its own offset. */
   readonly firstOffset: number
+  /** Whether it may also have replaced older jobs, under an earlier leader whose stored state does not say so. */
+  readonly mayStartEarlier?: boolean
 }
 
 export interface JobNamesPorts {
@@ -85,6 +88,7 @@ export interface JobNamesOwner {
   readonly partition: Partition
   readonly window: DeliveryWindow
   readonly budget: NameBudget
+  readonly replacements: () => Pick<Cancellations, 'noteReplacement' | 'firstOffsetOf'>
   /** Whether names apply to this queue and topic. */
   readonly isEnabled: () => boolean
   /** Called when the names have been read, or the window has changed. */
@@ -226,7 +230,7 @@ export class JobNames {
     if (table === null) return
     table.batchCount++
     for (const [name, job] of jobs()) {
-      if (table.appended === null) this.#add(name, job, job.offset)
+      if (table.appended === null) this.#add(name, job)
       else table.appended.push([name, job])
     }
     if (this.enforce()) this.#owner.onChange()
@@ -251,7 +255,11 @@ export class JobNames {
       const isCancelled = !hasEnded && isCommitted && !isLocked && window.cancelJob(offset)
       const isMarked = isCommitted && isLocked && !isReplaced(job)
       if (isMarked) window.replaceLocked(offset)
-      hasChanged ||= isCancelled || isMarked
+      if (isCancelled || isMarked) {
+        const firstOffset = this.findFirstOffset(name, offset) ?? offset
+        this.#owner.replacements().noteReplacement(replacementOffset, firstOffset)
+        hasChanged = true
+      }
       if (hasEnded || isCancelled) this.#replaced.delete(offset)
       else waiting.add(offset).add(this.#newest.get(name)?.offset ?? offset)
     }
@@ -323,7 +331,7 @@ export class JobNames {
     return true
   }
 
-  #add(name: string, job: NamedJob, firstOffset: number): void {
+  #add(name: string, job: NamedJob, mayStartEarlier = false): void {
     const { offset, timestamp, dueMs, isRedriven = false } = job
     const holder = this.findHolder(name)
     // A copy that the new job could not join stays, and only gives up its name.
@@ -337,7 +345,8 @@ export class JobNames {
       timestamp,
       dueMs,
       isRedriven,
-      firstOffset: older?.firstOffset ?? firstOffset,
+      firstOffset: Math.min(older?.firstOffset ?? offset, this.#owner.replacements().firstOffsetOf(offset)),
+      mayStartEarlier: older?.mayStartEarlier ?? mayStartEarlier,
     })
     if (this.#newest.size >= this.#sweepAtCount) this.sweep()
   }
@@ -383,7 +392,7 @@ export class JobNames {
       offset = Math.max(offset, nextOffset)
     }
     if (this.#table !== table) return
-    for (const [name, job] of table.appended!) this.#add(name, job, job.offset)
+    for (const [name, job] of table.appended!) this.#add(name, job)
     table.appended = null
     this.#blocksDelivery = false
     this.#owner.onChange()
@@ -403,15 +412,13 @@ export class JobNames {
         const dueMs = notBeforeOf(headers) ?? 0
         const job = this.#owner.window.findJob(offset, dueMs)
         if (job === null) continue
-        // Register the job under its name. If it replaced earlier jobs of that name, the offset of the oldest (`firstOffset`) is
-        // unknown and is set to 0, because those jobs are finished and are not read again.
         if (isReplaced(job))
           this.#replaced.set(offset, { name: nameText(name), dueMs, replacementOffset: offset })
         else
           this.#add(
             nameText(name),
             { offset, timestamp, dueMs, isRedriven: marked !== null, isReplacement: isReplacement(headers) },
-            isReplacement(headers) ? 0 : offset,
+            isReplacement(headers),
           )
       }
     } catch (error) {

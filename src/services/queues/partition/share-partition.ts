@@ -227,11 +227,12 @@ export class SharePartition {
       partition,
       window,
       budget: options.budgets.names,
+      replacements: () => this.#cancellations,
       isEnabled: options.honorsNames,
       onChange: () => this.#changed(),
     })
-    const findFirstOffset = (name: Uint8Array, offset: number): number | undefined =>
-      this.names.findFirstOffset(nameText(name), offset)
+    const findFirstOffset = (name: Uint8Array, offset: number): number =>
+      this.names.findFirstOffset(nameText(name), offset) ?? this.#cancellations.firstOffsetOf(offset)
     const outcomes = { ...owner, read: this.#readUnstable, findFirstOffset }
     this.#stacks = new FailureStacks(window, options.budgets.stacks)
     const failures = {
@@ -245,6 +246,7 @@ export class SharePartition {
       {
         ...outcomes,
         consumers: () => this.#deadLetters.consumers,
+        isUnfinished: (offset) => window.isUnfinished(offset, Infinity),
         onReported: (spans) => options.watches.finish(this, spans, () => false),
       },
       options.cancellations,

@@ -2,7 +2,7 @@
 import { describe, expect, it, vi } from 'vitest'
 import { BrokerLink } from '../../../../../src/client/cluster/broker-link.ts'
 import { RejectError } from '../../../../../src/index.ts'
-import { outcomeRecord } from '../../../../../src/records/job-outcomes.ts'
+import { isOutcomeOf, outcomeRecord, parseOutcome } from '../../../../../src/records/job-outcomes.ts'
 import { DAY_MS, QueueWorld } from '../../../support/queue-world.ts'
 import { OFFSETS_TOPIC } from '../../../support/raw-share.ts'
 
@@ -45,6 +45,39 @@ async function start({ outcomes = true, settings = {} } = {}) {
   }
   return { world, cluster, run, leader, outcomeLeader, client, jobs, held, work, add, later, follow, store }
 }
+
+describe('after a change of leader, the outcome of a replacement', () => {
+  it.each([
+    ['completes', 0, 0],
+    ['completes', 2, 0],
+    ['completes', 0, 1],
+    ['completes', 1, 1],
+    ['is cancelled', 0, 0],
+    ['is cancelled', 2, 1],
+  ])(
+    'that %s belongs only to the jobs that it replaced: %i before the change, %i after it',
+    async (ending, countBefore, countAfter) => {
+      const { world, cluster, run, leader, client, jobs, work, add } = await start()
+      work()
+      const old = await add('private', REPLACE)
+      await run(old.result())
+      const chain = []
+      const soon = { ...REPLACE, notBefore: world.nowMs() + 60_000 }
+      for (let count = 0; count <= countBefore; count++) chain.push(await add('last', soon))
+      await world.pass(1000)
+      await cluster.restart(leader, 'power cut')
+      for (let count = 0; count < countAfter; count++) chain.push(await add('last', soon))
+      await world.pass(1000)
+      if (ending === 'is cancelled') await run(jobs.cancel('n'))
+      await world.pass(70_000)
+      const consumer = client.consumer({ topics: ['r-outcomes'], from: 'beginning', untilEnd: true })
+      const outcomes = await run(Array.fromAsync(consumer, ({ value }) => parseOutcome(value)))
+      const outcome = outcomes.find(({ offset }) => offset === chain.at(-1).offset)
+      const readers = [old, ...chain].filter((job) => isOutcomeOf(job, outcome))
+      expect(readers.map(({ offset }) => offset)).toEqual(chain.map(({ offset }) => offset))
+    },
+  )
+})
 
 describe('a cancellation', () => {
   it.each([false, true])('J14: gets its outcome after an outage; new leader: %s', async (restarts) => {
