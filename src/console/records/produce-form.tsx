@@ -11,6 +11,7 @@ import { ActionForm, type Run } from '../ui/action.tsx'
 import { parseInteger } from '../ui/input.ts'
 import { PairsInput, type Pair } from '../ui/pairs-input.tsx'
 import { ErrorAlert } from '../ui/states.tsx'
+import { checkSameTopic } from '../ui/unchanged.ts'
 import { PartitionInput } from './partition-input.tsx'
 import { encodePayload, ENCODINGS, type Encoding } from './payload.ts'
 
@@ -21,7 +22,7 @@ const SEND_TIMEOUT_MS = 30_000
 const NOT_PERMITTED = 42205
 
 export function ProduceForm({ topic }: { readonly topic: TopicDescription }): ReactNode {
-  const { client } = useSession()
+  const { client, admin } = useSession()
   const [key, setKey] = useInputState('')
   const [chosenKeyFormat, setKeyFormat] = useInputState<Format | ''>('')
   const [value, setValue] = useInputState('')
@@ -70,6 +71,7 @@ export function ProduceForm({ topic }: { readonly topic: TopicDescription }): Re
       value: isTombstone ? null : await encode('value', value, valueFormat),
       headers,
     }
+    await checkSameTopic(admin, 'produce the record', topic, options)
     const producer = client.producer({
       mayCreateTopics: false,
       lineTimeoutMs: SEND_TIMEOUT_MS,

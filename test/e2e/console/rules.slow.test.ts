@@ -243,6 +243,14 @@ skipUnless(program)("the console's rules", () => {
     await create()
     await refuses(trim, 'Trim', 'deleted and created again')
 
+    await go(page, 'topics')
+    await go(page, 'topics/logs')
+    const produce = await openAction(page, 'Produce record')
+    await eventually(() => button(produce, 'Produce').isEnabled()).toBe(true)
+    await admin.deleteTopics(['logs'])
+    await create()
+    await refuses(produce, 'Produce', 'deleted and created again')
+
     const brief = client.jobs('brief', { partitions: 1 })
     const refill = async () => {
       await brief.destroy()
