@@ -45,7 +45,7 @@ export function backupCommand(context: Context): Command {
   addOutputOption(command)
   return addConnectOptions(command).action((directory: string, options: BackupFlags) =>
     withClient(context, options, async (client) => {
-      const { topics, groups, sections, omissions, hiddenTopics, leftOut } = await interruptible(
+      const { topics, groups, sections, omissions, hiddenParts, leftOut } = await interruptible(
         context,
         (signal) => backUp(reporterOf(context), client, diskDirectory(directory), options, signal),
       ).catch(async (error: unknown) => {
@@ -68,10 +68,10 @@ export function backupCommand(context: Context): Command {
         await err.note(`The backup leaves out ${describeLeftOut(leftOut)}; --include adds a section`)
       if (sections.length > 0) await err.line(`Also saved ${describeSections(sections)}`)
       await err.line(`Saved ${totalsText(topics, groups.length)} to ${printable(directory)}`)
-      if (hiddenTopics.length > 0 && options.allowPartial !== true)
+      if (hiddenParts.length > 0 && options.allowPartial !== true)
         throw new CommandError(
           EXIT.failed,
-          printable(`Cannot back up the whole queue: this user may not describe ${hiddenTopics.join(', ')}`),
+          printable(`Cannot back up the whole queue: this user may not describe ${hiddenParts.join(', ')}`),
           'The partial backup was kept. Grant the missing permissions, or say that less is meant with --exclude or --allow-partial',
         )
       if (omissions.length > 0 && options.topic === undefined && options.allowPartial !== true)

@@ -1,7 +1,9 @@
 /** Finds the other topics of the queues that a selection touches, in a running cluster. */
 import { mapConcurrently } from '../base/map-concurrently.ts'
-import { ownDeadLetterTopic } from '../queue-model/queue-topics.ts'
+import { RETAINING_GROUPS } from '../queue-model/queue-configs.ts'
+import { otherPriorities, ownDeadLetterTopic, priorityTopic } from '../queue-model/queue-topics.ts'
 import type { AdminOptions } from '../client/admin/admin-types.ts'
+import { RESOURCE_TYPES } from '../client/admin/admin-answers.ts'
 import { BackupClient } from '../client/backup/backup-client.ts'
 import { readGroupPositions, type PositionQuery } from '../client/backup/read-group-positions.ts'
 import type { Client } from '../client/client.ts'
@@ -18,11 +20,16 @@ export interface ImpliedTopics {
   readonly listed: readonly string[]
   /** The topics that a selected queue names and this user may not describe, even if they are excluded. */
   readonly hidden: readonly string[]
+  /** The selected queues whose positions or settings this user may not describe. They may have more topics. */
+  readonly hiddenQueues: readonly string[]
   /** Reads, by listed dead-letter topic, the queues outside the selection that also write to it. */
   readonly findSharers: () => Promise<Map<string, string[]>>
 }
 
-/** A queue whose positions cannot be read is found only by the topic of its own name. Whatever copies positions reports that failure. */
+/**
+ * A queue that ACLs hide is found by the topics that retain its jobs. If its positions cannot be read for another reason, it is found
+ * only by the topic of its own name. Whatever copies positions reports that failure.
+ */
 export async function readImpliedTopics(
   client: Client,
   isSelected: (topic: string) => boolean,
@@ -36,20 +43,37 @@ export async function readImpliedTopics(
     if (UNLISTED.includes(codeOf(error))) return []
     throw error
   })
+  const selected = topics.filter(isSelected)
+  const retained = await readRetainedTopics(client, selected, options)
+  for (const { groupId } of groups) retained.delete(groupId)
+  const denied = await findDenied(client, 'GROUP', [...retained.keys()], options)
+  /** The topics in which a hidden queue probably has positions. */
+  const guessRead = (groupId: string): { topic: string }[] =>
+    [
+      ...retained.get(groupId)!,
+      ...topics.filter((name) => name === groupId),
+      ...otherPriorities(groupId, [], topics).map((priority) => priorityTopic(groupId, priority)),
+    ].map((topic) => ({ topic }))
   const queues = new Map<string, readonly { readonly topic: string }[]>([
     ...configured.map((groupId) => [groupId, []] as const),
+    ...denied.map((groupId) => [groupId, guessRead(groupId)] as const),
     ...groups.map(({ groupId, offsets }) => [groupId, offsets] as const),
   ])
-  const configsOf = async (groupId: string): Promise<Record<string, string>> =>
-    (await readGroupConfigs(client, groupId, options)) ?? {
-      // This user may not read the queue's settings, so assume the usual names.
+  const restricted = new Set(denied)
+  const configsOf = async (groupId: string): Promise<Record<string, string>> => {
+    const configs = await readGroupConfigs(client, groupId, options)
+    if (configs !== null) return configs
+    restricted.add(groupId)
+    // This user may not read the queue's settings, so assume the usual names.
+    return {
       'share.outcomes.enable': 'true',
       'errors.deadletterqueue.topic.name': ownDeadLetterTopic(groupId),
     }
+  }
   const visible = new Set(topics)
   const implied = await findImpliedTopics(
     { topics: { has: () => true }, queues, configsOf },
-    topics.filter(isSelected),
+    selected,
     (name) => visible.has(name) && isExcluded(name),
   )
   const unlisted = implied.filter((name) => !visible.has(name))
@@ -65,18 +89,45 @@ export async function readImpliedTopics(
       if (listed.includes(name)) sharers.set(name, [...(sharers.get(name) ?? []), others[index]!])
     return sharers
   }
-  return { listed, hidden: await findDenied(client, unlisted, options), findSharers }
+  const hidden = await findDenied(client, 'TOPIC', unlisted, options)
+  return { listed, hidden, hiddenQueues: [...restricted].sort(), findSharers }
 }
 
-/** A listing omits both a missing topic and one that ACLs hide. */
+/** Reads, by queue, which of these topics retain its jobs. Whatever copies a topic's configs reports a failure to read them. */
+async function readRetainedTopics(
+  client: Client,
+  topics: readonly string[],
+  options: AdminOptions,
+): Promise<Map<string, string[]>> {
+  const retained = new Map<string, string[]>()
+  if (topics.length === 0) return retained
+  const resources = topics.map((resourceName) => ({
+    resourceType: RESOURCE_TYPES.topic,
+    resourceName,
+    configurationKeys: [RETAINING_GROUPS],
+  }))
+  const attempted = 'Cannot find the queues of the selected topics'
+  const { results } = await requestsOf(client).ask('DescribeConfigs', attempted, options, () => ({
+    resources,
+  }))
+  for (const { resourceName, configs } of results)
+    for (const word of configs.find(({ name }) => name === RETAINING_GROUPS)?.value?.split(',') ?? []) {
+      const groupId = word.trim()
+      if (groupId !== '') retained.set(groupId, [...(retained.get(groupId) ?? []), resourceName])
+    }
+  return retained
+}
+
+/** A listing omits both a missing topic or group and one that ACLs hide. */
 async function findDenied(
   client: Client,
+  resourceType: 'TOPIC' | 'GROUP',
   names: readonly string[],
   options: AdminOptions,
 ): Promise<string[]> {
   if (names.length === 0) return []
   const queries = names.map(
-    (resourceName) => ({ resourceType: 'TOPIC', resourceName, operation: 'DESCRIBE' }) as const,
+    (resourceName) => ({ resourceType, resourceName, operation: 'DESCRIBE' }) as const,
   )
   const allowed: readonly boolean[] = await client
     .admin()

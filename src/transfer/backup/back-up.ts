@@ -56,8 +56,8 @@ export interface BackupOutcome extends Pick<Manifest, 'topics' | 'groups'> {
   readonly sections: readonly SavedSection[]
   /** Why the backup lacks something that the options select. */
   readonly omissions: readonly string[]
-  /** The topics of the selected queues that ACLs hide. */
-  readonly hiddenTopics: readonly string[]
+  /** What ACLs hide of the selected queues: names of topics, and `the group NAME`. */
+  readonly hiddenParts: readonly string[]
   readonly leftOut: readonly string[]
 }
 
@@ -105,7 +105,10 @@ async function backUpOnce(
           leaderWaitMs: leaderWaitOf(options),
         })
   const implied = ofQueues?.listed ?? []
-  const hiddenTopics = ofQueues?.hidden.filter((name) => !isExcluded(name)) ?? []
+  const hiddenParts = [
+    ...(ofQueues?.hiddenQueues.map((groupId) => `the group ${groupId}`) ?? []),
+    ...(ofQueues?.hidden.filter((name) => !isExcluded(name)) ?? []),
+  ]
   for (const [name, queues] of (await ofQueues?.findSharers()) ?? [])
     await reporter.note(
       `${name} also holds the dead letters of ${someNames(queues)}, which are saved with their redrive progress; --exclude ${name} leaves it out`,
@@ -136,7 +139,7 @@ async function backUpOnce(
             call,
             exclude,
           )
-        : hiddenTopics.map((name) => `this user may not describe ${name}, a topic of a selected queue`)),
+        : hiddenParts.map((part) => `this user may not describe ${part}, a part of a selected queue`)),
       ...snapshot.omissions,
       ...read.denied.map((name) => `this user may not read the ${name}`),
     ]
@@ -169,7 +172,7 @@ async function backUpOnce(
       ...(named !== undefined && { leftOut }),
       sections: values,
     })
-    return { topics, groups: snapshot.groups, sections, omissions, hiddenTopics, leftOut }
+    return { topics, groups: snapshot.groups, sections, omissions, hiddenParts, leftOut }
   } catch (error) {
     // Ignore a failed cleanup and report the original error. A restore rejects any files that remain.
     await directory.discard().catch(() => undefined)

@@ -82,6 +82,36 @@ describe("a queue's topic", () => {
   })
 
   it.each([
+    ['mail', ['DESCRIBE', 'DESCRIBE_CONFIGS']],
+    ['mail-priority-urgent', ['DESCRIBE', 'DESCRIBE_CONFIGS']],
+    ['mail', ['DESCRIBE']],
+    ['mail', ['DESCRIBE_CONFIGS']],
+  ])('%s brings the others, but fails the backup, without %j on the group', async (topic, denied) => {
+    const source = await withQueue(OPEN_ACLS)
+    const onGroup = (more) => acl('mail', { resourceType: 'GROUP', principal: 'User:*', ...more })
+    await source.admin.createAcls([
+      onGroup({ operation: 'ALL' }),
+      ...denied.map((operation) => onGroup({ operation, permission: 'DENY' })),
+      ...['DESCRIBE', 'ALL'].map((operation) =>
+        acl('kafka-cluster', {
+          resourceType: 'CLUSTER',
+          principal: 'User:*',
+          operation,
+          permission: operation === 'ALL' ? 'ALLOW' : 'DENY',
+        }),
+      ),
+    ])
+    const { code, err, manifest } = await backUp(source, '-t', topic)
+    expect([code, namesOf(manifest.topics)]).toEqual([1, QUEUE_TOPICS])
+    expect(err).toContain('Cannot back up the whole queue: this user may not describe the group mail')
+    for (const flags of [
+      ['-t', topic, '--allow-partial'],
+      ['-t', 'other'],
+    ])
+      expect(await backUp(source, ...flags)).toMatchObject({ code: 0 })
+  })
+
+  it.each([
     [['-t', 'mail'], []],
     [[], ['-t', 'mail']],
   ])('skips an implied topic that exists, and resumes its own: %j, %j', async (saving, restoring) => {
