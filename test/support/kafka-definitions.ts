@@ -89,6 +89,8 @@ const OWN_FIELDS: Readonly<Record<string, string>> = {
   'MetadataResponse.topics.sourceTopicId': 'A consumer continues on a copy of its topic',
   'DescribeClusterResponse.isControllerLost': 'Tells any user that the quorum is lost',
   'DescribeClusterResponse.foundingId': 'A mirror recognizes its source',
+  'OffsetCommitRequest.topics.partitions.finishedRecords': 'The records that the next owner may skip',
+  'OffsetFetchRequest.keepsFinished': 'Without it, the fetch of a member removes that list',
   'MetadataResponse.cutOffNodeId': 'The sender, if its metadata may be stale',
   'ListOffsetsRequest.topics.partitions.partitionCount': 'The count that the leader must enforce',
   'ProduceRequest.topicData.partitionData.onePriorityQueue': 'Its names were looked up at no other priority',

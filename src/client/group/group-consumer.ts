@@ -450,7 +450,7 @@ export class GroupConsumer<K = RecordBytes | null, V = RecordBytes | null> {
           this.#engine.loopPolicy = { deadLetterTopic }
         this.#engine.retriesCopies = retry !== null
         const loop = create(ports as never)
-        this.#looksAhead = loop instanceof LookAheadRun
+        this.#noteLoop(loop instanceof LookAheadRun)
         await loop.run()
       }
     } finally {
@@ -516,7 +516,7 @@ export class GroupConsumer<K = RecordBytes | null, V = RecordBytes | null> {
       onFailed: (error: unknown) => this.#failed(error),
     }
     this.#isTransforming = true
-    this.#looksAhead = false
+    this.#noteLoop(false)
     this.#failedRecord = null
     const stopped = this.#loopStarted()
     try {
@@ -710,7 +710,7 @@ export class GroupConsumer<K = RecordBytes | null, V = RecordBytes | null> {
     inner: AsyncIterableIterator<T>,
     offsetsOf: (item: T) => readonly [offset: number, nextOffset: number],
   ): AsyncIterableIterator<T> {
-    this.#looksAhead = false
+    this.#noteLoop(false)
     const isCalledByStream = (): boolean => this.#config.isAuto && runtime.streams?.isCaller() === true
     let isPiped = isCalledByStream()
     return groupLoop(inner, this.#progress, offsetsOf, {
@@ -750,6 +750,16 @@ export class GroupConsumer<K = RecordBytes | null, V = RecordBytes | null> {
     const failed = this.#failedRecord
     const isFailed = failed?.topic === topic && failed.partition === partition && failed.offset === offset - 1
     return this.#looksAhead !== true || (isFailed && owned.processedOffset === failed.offset)
+  }
+
+  /** A loop that skips no finished records fetches the offsets again, so that the coordinator removes their lists (G14). */
+  #noteLoop(looksAhead: boolean): void {
+    const couldSkip = this.#looksAhead !== false
+    this.#looksAhead = looksAhead
+    if (looksAhead || !couldSkip) return
+    const listed = this.#progress.all().filter(({ committedFinished }) => committedFinished !== '')
+    // If the fetch fails, the member's next commit replaces the lists.
+    this.#offsets.committed(listed, {}, false).catch(() => undefined)
   }
 
   /** Whether `#engine` still reads the partition: its revocation has not begun, and this group consumer is open. */

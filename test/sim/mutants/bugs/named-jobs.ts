@@ -102,8 +102,8 @@ export const NAMED_JOB_BUGS: readonly PlantedBug[] = [
   {
     id: 'every-name-may-replace',
     file: 'src/services/queues/partition/job-names.ts',
-    find: 'isReplacement(headers) ? 0 : offset',
-    replace: '0',
+    find: 'mayStartEarlier: older?.mayStartEarlier ?? mayStartEarlier',
+    replace: 'mayStartEarlier: true',
     what: 'a new leader takes every job for a replacement of the earlier jobs of its name',
     breaks: ['J11'],
     scenarios: [],

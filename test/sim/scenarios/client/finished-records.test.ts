@@ -178,6 +178,11 @@ const EVENTS = {
     await play.serve()
     await play.serve({ ordersByKey: false, options: { commit: 'manual' }, isOver: (own) => own.length >= 12 })
   },
+  async 'a member that skips nothing, starts its loop late, and leaves without a commit'(play) {
+    await play.serve()
+    const isOver = (own) => own.length >= 12
+    await play.serve({ ordersByKey: false, isLate: true, options: { commit: 'manual' }, isOver })
+  },
   async 'a member that starts its loop after the assignment'(play) {
     await play.serve()
     await play.serve({ isLate: true })
