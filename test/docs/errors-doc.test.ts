@@ -7,7 +7,7 @@ import { errors, type ErrorName } from '../../src/protocol/errors.ts'
 import { expectPageToEndWith } from '../support/generated-page.ts'
 import { REPOSITORY } from '../support/repository.ts'
 
-/** The broker's errors that applications meet. The others get a row without advice. */
+/** The broker's errors that applications meet. `millrace/protocol` describes the others. */
 const ADVICE: Partial<Record<ErrorName, string>> = {
   CLUSTER_AUTHORIZATION_FAILED:
     'Grant the user the [permission](../operations/authorization.md#required-permissions) on the cluster.',
@@ -49,11 +49,6 @@ const ADVICE: Partial<Record<ErrorName, string>> = {
   UNKNOWN_TOPIC_OR_PARTITION: 'Check the name and the partition number, or create the topic.',
 }
 
-/** Codes that only nodes exchange, or that belong to APIs which Millrace and its client lack. docs/development/protocol.md has them. */
-const NOT_FOR_USERS = new RegExp(
-  `^(${['DELEGATION_TOKEN_(AUTHORIZATION_FAILED|EXPIRED|NOT_FOUND|OWNER_MISMATCH)', 'FENCED_STATE_EPOCH', 'INCONSISTENT_VOTER_SET', 'INELIGIBLE_REPLICA', 'INVALID_VOTER_KEY', 'NEW_LEADER_ELECTED', 'OFFSET_MOVED_TO_TIERED_STORAGE', 'POSITION_OUT_OF_RANGE', 'PRINCIPAL_DESERIALIZATION_FAILURE', 'SNAPSHOT_NOT_FOUND', 'STALE_(BROKER|CONTROLLER)_EPOCH', 'STREAMS_.*', 'TELEMETRY_TOO_LARGE', 'TRANSACTION_COORDINATOR_FENCED', 'UNKNOWN_(CONTROLLER|SUBSCRIPTION)_ID'].join('|')})$`,
-)
-
 /** A section for each member of a union of codes, from its comment: the meaning, and then a paragraph "What to do: …". */
 function sectionsOf(path: string, typeName: string): string[] {
   const text = readFileSync(join(REPOSITORY, path), 'utf8')
@@ -80,12 +75,6 @@ function section(code: string, meaning: string, advice: string): string {
 
 it('docs/reference/errors.md gives the meaning of every code, and what to do', async () => {
   const ofBroker = errors.filter(({ name }) => name !== 'NONE').sort((a, b) => (a.name < b.name ? -1 : 1))
-  const rows = ofBroker
-    .filter(({ name }) => !(name in ADVICE) && !NOT_FOR_USERS.test(name))
-    .map(
-      ({ name, code, retriable, description }) =>
-        `| \`${name}\` | ${code} | ${retriable ? 'Yes' : ''} | ${description}. |`,
-    )
   const paragraphs = [
     '## Codes of the client',
     ...sectionsOf('src/client/client-error.ts', 'ClientErrorCode'),
@@ -95,18 +84,13 @@ it('docs/reference/errors.md gives the meaning of every code, and what to do', a
     '## Codes of a broker',
     "A broker's error becomes a `ClientError` whose `code` is Kafka's name for it. The message has the broker's explanation.\n" +
       'Producers and consumers retry most retriable errors by themselves, so you may meet one only as the `cause` of a timeout, or in the log.\n' +
-      'The errors that applications commonly meet come first, and [a table](#other-codes-of-a-broker) has the others that a client can get. Only those that are marked so are retriable.',
+      'These are the errors that applications commonly meet; only those that are marked so are retriable. For any code,\n' +
+      '[`errorByName`](../api/protocol/README.md#errorbyname) of `millrace/protocol` gives its number, its meaning and whether it is retriable.',
     ...ofBroker
       .filter(({ name }) => name in ADVICE)
-      .map(({ name, code, retriable, description }) =>
-        section(
-          name,
-          `${description}. Its number is ${code}${retriable ? ', and it is retriable' : ''}.`,
-          ADVICE[name],
-        ),
+      .map(({ name, retriable, description }) =>
+        section(name, `${description}.${retriable ? ' It is retriable.' : ''}`, ADVICE[name]),
       ),
-    '### Other codes of a broker',
-    ['| Code | Number | Retriable | Meaning |', '| - | - | - | - |', ...rows].join('\n'),
     '## Codes of the network',
     'These are the codes of a `NetworkError`. The client gives one as a `cause` of `CLIENT_CANNOT_CONNECT`.',
     ...sectionsOf('src/env/network.ts', 'NetworkErrorCode'),

@@ -1,5 +1,5 @@
 /**
- * Finds the warnings and errors that src/ and cli/ can log. The type checker supplies computed levels.
+ * Finds the events of the warnings and errors that src/ and cli/ can log. The type checker supplies computed levels.
  *
  * Invariant: every call of a method `warn` or `error` is returned, is listed in `NOT_SOURCES`, or makes the search throw.
  */
@@ -7,13 +7,6 @@ import { readdirSync, readFileSync } from 'node:fs'
 import { join, relative } from 'node:path'
 import ts from 'typescript'
 import { REPOSITORY } from '../support/repository.ts'
-
-export interface LogLine {
-  readonly event: string
-  readonly level: string
-  /** A variable part is its name in angle brackets. */
-  readonly message: string
-}
 
 const LEVELS = ['warn', 'error']
 
@@ -32,7 +25,7 @@ const NOT_SOURCES = [
 /** The arguments that the parameters of a helper have at one of its calls. */
 type Arguments = ReadonlyMap<ts.Node, ts.Expression>
 
-export function findLogLines(): LogLine[] {
+export function findLogEvents(): string[] {
   const paths = ['src', 'cli']
     .flatMap((folder) =>
       readdirSync(join(REPOSITORY, folder), { recursive: true, encoding: 'utf8' }).map((name) =>
@@ -53,8 +46,8 @@ export function findLogLines(): LogLine[] {
       .filter((call) => reader.levelsOf(call).length > 0)
       .filter((call) => !NOT_SOURCES.some((start) => `${name} ${call.getText()}`.startsWith(start)))
       .flatMap((call) => {
-        const lines = reader.linesOf(call)
-        if (lines.length > 0 && lines.every(({ event }) => /^\w+\.\w+$/.test(event))) return lines
+        const events = reader.eventsOf(call)
+        if (events.length > 0 && events.every((event) => /^\w+\.\w+$/.test(event))) return events
         throw new Error(
           `Cannot find the event of a log call in ${name}; give it as a literal: ${call.getText()}`,
         )
@@ -77,39 +70,32 @@ class CallReader {
     return LEVELS.filter((level) => types.some((each) => each.isStringLiteral() && each.value === level))
   }
 
-  linesOf(call: ts.CallExpression): LogLine[] {
+  eventsOf(call: ts.CallExpression): string[] {
     const [message, fields] = call.arguments
     if (fields === undefined) return []
-    const levels = this.levelsOf(call)
     if (
       propertyOf(this.#valueOf(fields), 'event')
         ?.getText()
         .match(/^`audit\.|\.fields\.event$/)
     )
-      return this.#linesOfObjects(call, levels)
-    return this.#callersOf(message).flatMap((given) =>
-      levels.flatMap((level) => this.#lines(level, message, fields, given)),
-    )
+      return this.#eventsOfObjects(call)
+    return this.#callersOf(message).flatMap((given) => this.#events(fields, given))
   }
 
   /** The audit log and the serializers describe a line in an object with a `message`, and log all such objects in one call. */
-  #linesOfObjects(call: ts.CallExpression, levels: readonly string[]): LogLine[] {
+  #eventsOfObjects(call: ts.CallExpression): string[] {
     return descendantsOf(call.getSourceFile(), ts.isObjectLiteralExpression).flatMap((object) => {
       const [message, fields, level] = ['message', 'fields', 'level'].map((key) => propertyOf(object, key))
       if (message === undefined) return []
-      if (fields !== undefined) return this.#lines(levels[0], message, fields, new Map())
+      if (fields !== undefined) return this.#events(fields, new Map())
       const event = `audit.${(object.parent as ts.PropertyAssignment).name.getText()}`
-      return this.#textsOf(level, new Map())
-        .filter((each) => LEVELS.includes(each))
-        .map((each) => ({ event, level: each, message: this.#textsOf(message, new Map())[0] }))
+      return this.#textsOf(level, new Map()).some((each) => LEVELS.includes(each)) ? [event] : []
     })
   }
 
-  #lines(level: string, message: ts.Expression, object: ts.Expression, given: Arguments): LogLine[] {
+  #events(object: ts.Expression, given: Arguments): string[] {
     const event = propertyOf(this.#valueOf(object), 'event')
-    return (event === undefined ? [''] : this.#textsOf(event, given)).flatMap((code) =>
-      this.#textsOf(message, given).map((text) => ({ event: code, level, message: text })),
-    )
+    return event === undefined ? [''] : this.#textsOf(event, given)
   }
 
   /** If the message is a parameter of a helper, the arguments of each call of that helper in the same file. */
@@ -136,7 +122,7 @@ class CallReader {
           ),
         [node.head.text],
       )
-    return [`<${nameOf(expression)}>`]
+    return [`<${expression.getText()}>`]
   }
 
   /** Follows constants to their values. */
@@ -157,19 +143,6 @@ class CallReader {
     const isImported = symbol !== undefined && (symbol.flags & ts.SymbolFlags.Alias) !== 0
     return (isImported ? this.#checker.getAliasedSymbol(symbol) : symbol)?.valueDeclaration
   }
-}
-
-/** The name of a placeholder: `name` for `topic.name` and `name.slice(0, 9)`, and `refusal` for `describeRefusal()`. */
-function nameOf(node: ts.Expression): string {
-  if (ts.isPropertyAccessExpression(node)) return node.name.text
-  if (!ts.isCallExpression(node)) return node.getText()
-  const callee = node.expression
-  if (!ts.isPropertyAccessExpression(callee))
-    return callee
-      .getText()
-      .replace(/^describe/, '')
-      .toLowerCase()
-  return callee.name.text === 'join' ? 'list' : nameOf(callee.expression)
 }
 
 function propertyOf(object: ts.Expression, key: string): ts.Expression | undefined {

@@ -2,7 +2,7 @@
 import { beforeAll, expect, it } from 'vitest'
 import { expectPageToEndWith } from '../support/generated-page.ts'
 import { ADVICE } from './log-advice.ts'
-import { findLogLines, type LogLine } from './log-calls.ts'
+import { findLogEvents } from './log-calls.ts'
 
 /** The sections of the page, each with the first words of its events. */
 const AREAS: Record<string, readonly string[]> = {
@@ -20,18 +20,13 @@ const AREAS: Record<string, readonly string[]> = {
 const distinct = (items: readonly string[]): string[] => [...new Set(items)]
 const isIn = (prefixes: readonly string[], event: string): boolean => prefixes.includes(event.split('.')[0])
 
-let lines: LogLine[]
 let events: string[]
 beforeAll(() => {
-  lines = findLogLines()
-  events = distinct(lines.map(({ event }) => event)).sort()
+  events = distinct(findLogEvents()).sort()
 })
 
-function sectionOf(event: string): string {
-  const own = lines.filter((line) => line.event === event)
-  const messages = distinct(own.map(({ level, message }) => `${level.toUpperCase().padEnd(5)} ${message}`))
-  return [`### \`${event}\``, ['```text', ...messages, '```'].join('\n'), ADVICE[event]].join('\n\n')
-}
+/** The level and the message are left out, because the reader has them in the line that led here. */
+const sectionOf = (event: string): string => `### \`${event}\`\n\n${ADVICE[event]}`
 
 it('every warning and error has advice and an area, and all advice has an event', () => {
   expect(

@@ -27,19 +27,38 @@ function table(titles, rows) {
   return ['<!-- prettier-ignore -->', ...lines].join('\n')
 }
 
+const valuesOf = ({ allowed }) =>
+  allowed
+    .replace(/^true or false$/, 'boolean')
+    .replace(/^a (whole )?number from /, '')
+    .replace(/^(\S+) to (2147483647|9223372036854775807|1\.79\S+)$/, '≥ $1')
+
+/** The group setting that a broker setting bounds, if its description says no more than that. */
+const boundedBy = ({ documentation }) =>
+  /^M(?:in|ax)imum of the group setting (\S+)\.$/.exec(documentation)?.[1]
+
 function settings(definitions) {
   const rows = definitions
-    .filter(({ isInert }) => !isInert)
-    .map(({ name, synonyms, fallback, allowed, documentation }) => [
-      code([name]) + (synonyms.length === 0 ? '' : ` (${code(synonyms.map((each) => each.name))})`),
-      fallback === '9223372036854775807' ? '2^63-1' : fallback,
-      allowed
-        .replace(/^true or false$/, 'boolean')
-        .replace(/^a (whole )?number from /, '')
-        .replace(/^(\S+) to (2147483647|9223372036854775807|1\.79\S+)$/, '≥ $1'),
-      documentation,
+    .filter((each) => !each.isInert && !boundedBy(each))
+    .map((each) => [
+      code([each.name]) +
+        (each.synonyms.length === 0 ? '' : ` (${code(each.synonyms.map(({ name }) => name))})`),
+      each.fallback === '9223372036854775807' ? '2^63-1' : each.fallback,
+      valuesOf(each),
+      each.documentation,
     ])
   return table(['Key', 'Default', 'Values', 'Description'], rows)
+}
+
+function bounds(definitions) {
+  const rows = [...Map.groupBy(definitions.filter(boundedBy), boundedBy)].map(([setting, pair]) => [
+    code([setting]),
+    ...['Minimum', 'Maximum'].map((word) => {
+      const bound = pair.find(({ documentation }) => documentation.startsWith(word))
+      return `${code([bound.name])}: ${bound.fallback} (${valuesOf(bound)})`
+    }),
+  ])
+  return table(['Group setting', 'Minimum', 'Maximum'], rows)
 }
 
 it('docs/reference/configuration.md matches the definitions', () => {
@@ -58,6 +77,8 @@ it('docs/reference/configuration.md matches the definitions', () => {
     `Broker loggers: ${code(LOGGER_NAMES)}.`,
     '## Static broker settings',
     settings(broker.filter(({ update }) => update === 'read-only')),
+    'These static settings bound the group settings. Each has its default, and then its allowed values.',
+    bounds(broker),
     '## Kafka topology keys',
     table(
       ['Key', 'Description'],
