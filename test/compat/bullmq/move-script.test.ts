@@ -1,20 +1,22 @@
-/** The script of from-bullmq.md that moves jobs, on real BullMQ queues. */
+/** The example that moves jobs for from-bullmq.md, on real BullMQ queues. */
 import { randomBytes } from 'node:crypto'
-import { mkdirSync, symlinkSync, writeFileSync } from 'node:fs'
+import { mkdirSync, readFileSync, symlinkSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { FlowProducer, Queue, Worker } from 'bullmq'
 import { expect, it, onTestFinished } from 'vitest'
 import { run } from '../../support/child-process.ts'
 import { REPOSITORY } from '../../support/repository.ts'
 import { temporaryDirectory } from '../../support/temp-directory.ts'
-import { recipeOf } from '../support/recipe.ts'
 import { startServers } from './servers.ts'
 
 const HOUR_MS = 3_600_000
 const WAIT = { timeout: 120_000 }
 const NONE = { moved: 0, duplicates: 0, refused: 0, failed: 0 }
 const { redis, redisUrl, client, bootstrap } = await startServers()
-const script = recipeOf('from-bullmq.md', "from 'bullmq'").replace('localhost:9092', bootstrap)
+const script = readFileSync(join(REPOSITORY, 'examples/move-from-bullmq.mjs'), 'utf8').replace(
+  'localhost:9092',
+  bootstrap,
+)
 const directory = temporaryDirectory('move')
 mkdirSync(join(directory, 'node_modules'))
 symlinkSync(REPOSITORY, join(directory, 'node_modules/millrace'))
