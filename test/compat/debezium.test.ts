@@ -113,7 +113,9 @@ it.skipIf(missing !== null)(
     await postgres.query('BEGIN; DROP PUBLICATION shop; CREATE PUBLICATION shop FOR ALL TABLES; COMMIT')
     await expect(changeVisits()).rejects.toThrow('replica identity')
     await postgres.query(`UPDATE orders SET total = ${++total}`)
-    await postgres.query(recipeOf('outbox.md', 'CREATE PUBLICATION').replaceAll('dbz_publication', 'shop'))
+    await postgres.query(
+      'BEGIN; DROP PUBLICATION shop; CREATE PUBLICATION shop FOR TABLE public.orders; COMMIT',
+    )
     await changeVisits()
     await updateUntilPublished()
 
