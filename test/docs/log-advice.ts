@@ -12,7 +12,7 @@ export const ADVICE: Readonly<Record<string, string>> = {
   'audit.denied':
     "An ACL or a token's scope denied it. If the client should have access, grant the [permission](../operations/authorization.md#required-permissions).",
   'audit.login_failed':
-    'A client gave invalid credentials, or its certificate was rejected. Look up `reason` in [failures of logins](../operations/authentication.md#failures). Many lines from one `host` can mean that it guesses passwords.',
+    'Look up `reason` in [failures of logins](../operations/authentication.md#failures). Many lines from one `host` can mean that it guesses passwords.',
   'audit.suppressed':
     'The [audit log](../operations/authorization.md#audit-log) left out `count` lines of the event in `suppressed`. Find the client that causes so many.',
   'balancer.blocked':
@@ -20,21 +20,21 @@ export const ADVICE: Readonly<Record<string, string>> = {
   'balancer.failed':
     'Finished moves stay, and no data is at risk. Remove the cause in `reason`, and [balance](../operations/balancing.md#balance) again.',
   'broker.cluster_problem':
-    "`controller.quorum.voters` names other nodes than the cluster's voters. The broker runs with the cluster's voters. Correct the setting, or change the voters with `millrace cluster quorum`.",
+    "The broker runs with the cluster's voters. Correct `controller.quorum.voters`, or change the voters with `millrace cluster quorum`.",
   'broker.commit_points_missing':
     'No record is lost. At the next start, [start at least two replicas](../operations/recovery.md#loss-of-all-replicas) of each partition.',
   'broker.controlled_shutdown_failed':
-    "The broker's partitions have no leader until then. Run `millrace cluster health` before you stop another broker.",
+    'Its partitions have no leader until its session expires. Run `millrace cluster health` before you stop another broker.',
   'broker.copied_or_moved':
     'The data directory last ran at another address. Nothing is needed if you [copied or moved the node](../operations/operations.md#copy-or-move-a-cluster) on purpose. Otherwise check its volume and its listeners.',
   'broker.copy_not_recorded':
-    'Free disk space before the next restart. A separate `cluster.secret` keeps [a copy](../operations/operations.md#copy-or-move-a-cluster) away from the original cluster.',
+    'Free disk space before the next restart. See [copies](../operations/operations.md#copy-or-move-a-cluster).',
   'broker.failed':
-    'The broker stops, and other replicas take over its partitions. Remove the cause in `error`, and [start it again](../operations/recovery.md#restart-after-a-crash). Report a failed assertion as a bug.',
+    'The broker stops. Remove the cause in `error`, and [start it again](../operations/recovery.md#restart-after-a-crash). Report a failed assertion as a bug.',
   'broker.fenced':
     'Usually its heartbeats were late or its disk stalled. The broker returns by itself. If this repeats, check its network, disk and CPU.',
   'broker.join_blocked':
-    'The message lists what keeps the starting node from joining its cluster. The node keeps trying. Start all voters, and compare their `controller.quorum.voters`, `cluster.id` and `cluster.secret`.',
+    'The node keeps trying to join. Start all voters, and compare their `controller.quorum.voters`, `cluster.id` and `cluster.secret`.',
   'broker.limit_reached':
     'The broker has rejected `count` requests since the last such line. Reduce what the user requests, or raise the [limit](limits.md) that `limit` names.',
   'broker.not_a_voter':
@@ -42,11 +42,11 @@ export const ADVICE: Readonly<Record<string, string>> = {
   'broker.records_worker_failed':
     'The main thread works meanwhile, and no data is at risk. If you bundle an embedded broker, keep `millrace` out of the bundle.',
   'broker.shutdown_failed':
-    'A broker that had failed could not close everything. Look for the earlier error. The next start may [check the logs as after a crash](../operations/recovery.md#restart-after-a-crash).',
+    'Look for the earlier error. The next start may [check the logs as after a crash](../operations/recovery.md#restart-after-a-crash).',
   'broker.topic_names_collide':
     'Both topics work. Use another name if your monitoring system turns dots into underscores.',
   'client.cluster_changed':
-    'This is expected after a switch to a mirror, or a restart of a development broker with an empty directory. Otherwise check `bootstrap` and DNS. See [what the client does in the new cluster](client-behaviour.md#another-cluster-at-the-same-address).',
+    'Unless you expected [another cluster](client-behaviour.md#another-cluster-at-the-same-address), check `bootstrap` and DNS.',
   'client.commit_failed':
     "No record is lost. If this repeats, check `error` and the group's [timeouts](../applications/consumer-groups.md#timeouts).",
   'client.coordinator_lost':
@@ -54,9 +54,9 @@ export const ADVICE: Readonly<Record<string, string>> = {
   'client.dead_letter_failed':
     'No record is lost. Check that the [dead-letter topic](client-behaviour.md#dead-letters-of-a-consumer) exists or that the user may create it, that the user may write to it, and that its `max.message.bytes` is large enough.',
   'client.dead_letter_shortened':
-    'The record is complete, but its copy does not name its origin or its error. Raise `max.message.bytes` of the [dead-letter topic](client-behaviour.md#dead-letters-of-a-consumer).',
+    'The record is complete. Raise `max.message.bytes` of the [dead-letter topic](client-behaviour.md#dead-letters-of-a-consumer).',
   'client.dead_letters_compacted':
-    'The dead-letter topic is compacted, so that earlier dead letters of a key get lost. Choose another topic, or run the command in the message.',
+    'Compaction loses dead letters. Choose another topic, or run the command in the message.',
   'client.dead_letters_dropped': 'Nothing is needed if failed jobs may be lost.',
 
   'apply.priority_not_extended': 'Remove the cause that the error names, and apply the file again.',
@@ -72,19 +72,17 @@ export const ADVICE: Readonly<Record<string, string>> = {
   'client.queue_topic_kept': 'The topic keeps its records. If nothing needs them, run the logged command.',
 
   'client.queue_setup_retry': 'The worker starts once the cluster is available.',
-  'client.retry_delay_ignored':
-    'The job is retried after the backoff of its queue. The broker is Apache Kafka or another product.',
-  'client.postponement_counted':
-    'The job counts as failed, and becomes a dead letter at the delivery limit. The broker is Apache Kafka or another product, so allow for postponements in that limit.',
+  'client.retry_delay_ignored': 'Set a suitable backoff for the queue, or use a Millrace cluster.',
+  'client.postponement_counted': 'Allow for postponements in the delivery limit.',
   'client.queue_topic_unusable':
     'Create the topic with `createQueue`, or grant the worker READ on a priority and WRITE on the outcomes. The worker notices within a minute.',
   'client.event_listener_failed':
     'The client continues. Correct the listener that was passed to `client.on`.',
   'client.fetch_retry': 'The consumer waits meanwhile.',
   'client.handler_abandoned':
-    'The record is delivered again, so the abandoned handler can [overlap with its retry](../applications/consumer-groups.md#timeouts) and with later records. For a queue, see [hung handlers](queue-behaviour.md#handlers-hang).',
+    'The handler can [overlap with its retry](../applications/consumer-groups.md#timeouts). For a queue, see [hung handlers](queue-behaviour.md#handlers-hang).',
   'client.handler_failed':
-    'Your handler threw `error`. The default logger adds each distinct `stack` once a minute. The record is retried up to its delivery limit, unless the error is a `RejectError`. Pass `onError` to report these failures yourself.',
+    'Your handler threw `error`. See [retries](../applications/queues/retries.md#retry-a-job).',
   'client.handler_hung': 'See [hung handlers](queue-behaviour.md#handlers-hang).',
   'client.handler_timeout':
     'The record is delivered again. If the member has left its group, so are its other uncommitted records. Shorten the work, or [raise `handlerTimeoutMs`](../applications/consumer-groups.md#timeouts).',
@@ -113,22 +111,22 @@ export const ADVICE: Readonly<Record<string, string>> = {
   'client.metadata_failed':
     "The client keeps the metadata that it has, and retries. If the warning persists, check `bootstrap` and the brokers' `advertised.listeners`.",
   'client.offset_out_of_range':
-    "The consumer continues at the place that `onOutOfRange` names. Usually retention has deleted records that the consumer had not read. Raise the topic's retention, or consume faster.",
+    'The consumer continues as `onOutOfRange` says. See [`OFFSET_OUT_OF_RANGE`](errors.md#offset_out_of_range).',
   'client.outage_continues':
     'This is the [reminder during an outage](client-behaviour.md#warnings-during-an-outage). Look up the event in `lastEvent`.',
   'client.produce_retry': 'Records have waited for at least 5 s, and fail at `deliveryTimeoutMs`.',
   'client.reauthentication_failed':
-    "The client could not renew a connection's login, and tries again or reconnects. Check the credentials, and the function that supplies the token.",
+    'The client tries again or reconnects. Check the credentials, and the function that supplies the token.',
   'client.record_released':
     "The job counts as failed, and is delivered again up to its delivery limit. Correct the sender or the worker's deserializer.",
   'client.record_skipped':
-    "The consumer has passed over a record, as [`onDeserializeError`](../applications/client.md#records-that-fail-to-deserialize) tells it to. Correct the producer or the deserializer. The client's `deserializeError` event reports each such record.",
+    "Correct the producer or the deserializer. The client's `deserializeError` event reports each such record.",
   'client.grace_exceeded':
     'A handler returned after a stop had aborted its signal. If it had finished its records, [raise `drainTimeoutMs`](../applications/consumer-groups.md#stop-a-member) or shorten the call.',
   'client.records_unsent':
     'The sends of `count` records fail with `CLIENT_CLOSED`. Await your sends before you close, or [raise `closeTimeoutMs`](client-behaviour.md#shutdown-during-an-outage).',
   'client.registration_lost':
-    'The lease of a [service](../applications/coordination.md#service-discovery) has ended, so the instance is unlisted until it has registered again. If this repeats, check the network or raise the TTL.',
+    "The [service's instance](../applications/coordination.md#service-discovery) is unlisted meanwhile. If this repeats, check the network or raise the TTL.",
   'client.registration_retry': 'The instance stays unlisted meanwhile.',
   'client.request_retry': "The client cannot get a topic's metadata yet.",
   'client.schedule_clock_ahead':
@@ -146,36 +144,33 @@ export const ADVICE: Readonly<Record<string, string>> = {
   'client.transaction_retry':
     '`transform` [aborts and processes the records again](client-behaviour.md#exactly-once-processing), so no output is duplicated.',
   'client.transform_slow':
-    'A round took over half of `transactionTimeoutMs`. The output is still [written exactly once](client-behaviour.md#exactly-once-processing), but later. Shorten the handler, or raise the timeout.',
-  'client.worker_stuck':
-    'Other workers continue. With `rejectWhenStuck`, `run` rejects so that a supervisor can restart the process. See [hung handlers](queue-behaviour.md#handlers-hang).',
+    'The output is still [written exactly once](client-behaviour.md#exactly-once-processing), but later. Shorten the handler, or raise the timeout.',
+  'client.worker_stuck': 'Other workers continue. See [hung handlers](queue-behaviour.md#handlers-hang).',
   'config.inert': "The config is stored for Kafka's tools. Delete it if you do not need it.",
   'config.unreadable':
     'The broker uses the value in `using` if that is given. This can happen during an [upgrade](../operations/upgrade.md), while brokers differ in version.',
-  'config.warning':
-    'The message names a setting that is ignored or questionable. The broker starts anyway. Correct the [setting](configuration.md).',
+  'config.warning': 'The broker starts anyway. Correct the [setting](configuration.md).',
   'controller.broker_exited':
     'Its process has died. Find the cause in its log, and [start it again](../operations/recovery.md#restart-after-a-crash).',
-  'controller.broker_slow':
-    "Check [that broker's disk](../operations/recovery.md#stalled-and-slow-disks). The broker returns by itself when the disk recovers.",
+  'controller.broker_slow': "Check [that broker's disk](../operations/recovery.md#stalled-and-slow-disks).",
   'controller.broker_stalled':
     'The broker sends heartbeats, but does not apply new metadata. Check its log, and whether its disk is [full](../operations/recovery.md#full-disk) or [stalled](../operations/recovery.md#stalled-and-slow-disks).',
   'controller.broker_unreachable':
     "Check that broker's firewall and `advertised.listeners`. See [unreachable leaders](../operations/recovery.md#unreachable-leaders).",
   'controller.operation_failed':
-    'The controller rejects the request that led to the operation. Check `error`, and repeat the request. Report the line as a bug if the cause is not a disk or the quorum.',
+    'Check `error`, and repeat the rejected request. Report the line as a bug if the cause is not a disk or the quorum.',
   'controller.session_expired':
-    'The broker sent no heartbeat for `broker.session.timeout.ms`, and other replicas [take over](../operations/operations.md#failover). Check its process, machine and network.',
+    "Check [the failed broker's](../operations/operations.md#failover) process, machine and network.",
   'controller.unreachable':
     'Another voter becomes the controller. See [unreachable leaders](../operations/recovery.md#unreachable-leaders).',
   'coordinator.load_failed':
-    'The groups, transactions or other state in this partition of an internal topic get `COORDINATOR_LOAD_IN_PROGRESS` meanwhile. If the error persists, a record is corrupt or from a newer release. Upgrade the broker, or move the leadership to a broker that can read its replica.',
+    'Clients of this partition of an internal topic get `COORDINATOR_LOAD_IN_PROGRESS` meanwhile. If the error persists, a record is corrupt or from a newer release. Upgrade the broker, or move the leadership to a broker that can read its replica.',
   'coordinator.too_few_brokers':
     'The feature that needs this topic is unavailable until the topic exists. See the [settings of internal topics](../operations/operations.md#settings-of-internal-topics).',
   'coordinator.topic_creation_failed':
     'Remove the cause in `reason`; see the [settings of internal topics](../operations/operations.md#settings-of-internal-topics).',
   'coordinator.unloaded':
-    "A coordinator could not continue writing to its partition. Its state is loaded from the log again, here or on the next leader, and clients retry. If this repeats, check `reason` and the partition's in-sync replicas.",
+    "Its state is loaded again, here or on the next leader, and clients retry. If this repeats, check `reason` and the partition's in-sync replicas.",
   'files.busy':
     'Exclude the data directory from virus scans and file syncing. If the file stays open for `timeoutMs`, [the operation fails](failures.md#files-that-another-program-has-open).',
   'gateway.read_failed': 'Event streams of this partition pause, and skip no record.',
@@ -197,34 +192,34 @@ export const ADVICE: Readonly<Record<string, string>> = {
   'log.cleaned_index_write_failed': `No record is at risk. ${SPACE}`,
   'log.closed_index_write_failed': `No record is at risk, but a start after a crash has more to check. ${SPACE}`,
   'log.compaction_disk_full':
-    'Compaction needs free space before it frees any. See [a full disk with a compacted topic](../operations/recovery.md#full-disk-with-a-compacted-topic).',
+    'See [a full disk with a compacted topic](../operations/recovery.md#full-disk-with-a-compacted-topic).',
   'log.compaction_failed':
     'The log keeps its records, and grows. Check `error` for [corruption](../operations/recovery.md#corruption), remove the cause, and restart the broker.',
   'log.compaction_retry': 'No record is at risk.',
   'log.compaction_skipped_batches':
-    'These batches stay in the log with their superseded records. Consumers may fail to read them too. [Inspect the log](cli.md#dump-and-verify), and check the producer and the disk.',
+    'Consumers may fail to read them too. [Inspect the log](cli.md#dump-and-verify), and check the producer and the disk.',
   'log.compaction_spill_skipped':
     'Compaction continues in several passes, which is slower. No record is at risk.',
   'log.deleted_segments_corrupt': `The records were already deleted. A producer that wrote only to those segments may get a duplicate or an error when it retries. ${DISK}`,
-  'log.deleted_segments_disk_full': `The records were already deleted. Producers are affected as [above](#logdeleted_segments_corrupt). ${SPACE}`,
+  'log.deleted_segments_disk_full': `Producers are affected as [above](#logdeleted_segments_corrupt). ${SPACE}`,
   'log.deletion_postponed': 'The segments are deleted later. Raise the limit on open files.',
   'log.deletion_read_failed': `The segments are deleted anyway. Producers are affected as [above](#logdeleted_segments_corrupt). ${DISK}`,
   'log.directory_offline':
-    'A write, sync or rename has failed. The broker hands its partitions to other replicas, and exits. Follow the steps for [I/O errors](../operations/recovery.md#io-errors).',
+    'The broker exits. Follow the steps for [I/O errors](../operations/recovery.md#io-errors).',
   'log.too_many_open_files':
     'Acknowledged records are safe, and writes resume by themselves. See [open files](limits.md#open-files). `ENFILE` means the limit of the whole system.',
   'log.disk_full':
     'Acknowledged records are safe. [Free disk space](../operations/recovery.md#full-disk); writes then resume by themselves.',
   'log.disk_reserve_reached':
-    'The broker hands its partitions to other replicas, and acknowledged records are safe. [Free disk space](../operations/recovery.md#full-disk), but do not remove files by hand.',
+    'Acknowledged records are safe. [Free disk space](../operations/recovery.md#full-disk), but do not remove files by hand.',
   'log.disk_space_low':
     'Writes still work. [Add or free disk space](../operations/recovery.md#full-disk) now.',
   'log.disk_stalled':
-    'Check [the disk and its IOPS limit](../operations/recovery.md#stalled-and-slow-disks). The broker returns by itself when the disk responds.',
+    'Check [the disk and its IOPS limit](../operations/recovery.md#stalled-and-slow-disks).',
   'log.epochs_rebuilt':
     'The broker repairs the file by itself. If the file was not removed by hand, check the disk.',
   'log.failed':
-    'The replica is offline, and another in-sync replica takes over if there is one. Follow the steps for [I/O errors](../operations/recovery.md#io-errors).',
+    'The replica is offline. Follow the steps for [I/O errors](../operations/recovery.md#io-errors).',
   'log.failure_marker_failed':
     '**Reboot the machine or drop the page cache before the broker starts again.** Follow the steps for [I/O errors](../operations/recovery.md#io-errors), which also cover a broker that has already restarted.',
   'log.incomplete':
@@ -239,9 +234,9 @@ export const ADVICE: Readonly<Record<string, string>> = {
   'log.lost':
     'The broker fetches the records from another replica. Check the volume. If there is no other replica, see [loss of the only replica](../operations/recovery.md#loss-of-the-only-replica).',
   'log.maintenance_failed':
-    'Periodic work on this log, such as retention, is tried again in the next round. If this repeats, remove the cause in `error`, because the log may keep growing.',
+    'Work such as retention is tried again. If this repeats, remove the cause in `error`, because the log may keep growing.',
   'log.missing_at_startup':
-    'Directories have disappeared while the broker was stopped. Check that the volume is complete. A partition without another replica has [lost its records](../operations/recovery.md#loss-of-the-only-replica).',
+    'Check that the volume is complete. A partition without another replica has [lost its records](../operations/recovery.md#loss-of-the-only-replica).',
   'log.open_failed':
     'The broker replaces a corrupt log from another replica by itself. If `error` names a permission or a limit, correct that. If the partition stays offline, see [corruption](../operations/recovery.md#corruption).',
   'log.periodic_task_failed': 'If this repeats, remove the cause in `error`, and check the disk.',
@@ -252,7 +247,7 @@ export const ADVICE: Readonly<Record<string, string>> = {
   'log.reserve_released':
     'The broker is using up its [last reserve](failures.md#disk-reserve), without which it cannot start. [Free disk space](../operations/recovery.md#full-disk) at once.',
   'log.set_aside':
-    'The broker has moved records out of a log into the file at `path`. Run `millrace cluster health`. If it reports records that no replica has, [put them back](../operations/salvage.md).',
+    'Run `millrace cluster health`. If it reports records that no replica has, [put them back](../operations/salvage.md).',
   'log.set_aside_bound_failed':
     '[Set-aside data](../operations/salvage.md#the-bound) may take more space than usual.',
   'log.set_aside_failed':
@@ -263,7 +258,7 @@ export const ADVICE: Readonly<Record<string, string>> = {
   'log.tail_truncated':
     'A crash interrupted a write, and the broker [sets the bytes aside](../operations/salvage.md). Nothing is needed, unless [`log.incomplete`](#logincomplete) names the same log.',
   'log.tails_rewritten':
-    'The broker has made sure that the disk holds what the page cache shows. Nothing is needed, unless the earlier run logged an [I/O error](../operations/recovery.md#io-errors).',
+    'Nothing is needed, unless the earlier run logged an [I/O error](../operations/recovery.md#io-errors).',
   'log.timestamp_audit_failed': 'No record is at risk.',
   'log.too_many_producers':
     'Known producers keep writing, and new ones retry. See the [limit on producers](limits.md#producers).',
@@ -276,10 +271,9 @@ export const ADVICE: Readonly<Record<string, string>> = {
   'network.descriptors_reserved': 'Connected clients are served. Find the client that leaks connections.',
   'network.invalid_request':
     'Check `reason`, and the protocol and security settings of the client at `remote`. A port scanner causes this warning too.',
-  'network.ipv6_loopback_in_use':
-    'The broker serves `127.0.0.1` as usual. Only clients that resolve `localhost` to `::1` are affected.',
+  'network.ipv6_loopback_in_use': 'Only clients that resolve `localhost` to `::1` are affected.',
   'network.localhost_advertised':
-    'Clients on other machines connect once, and then try `localhost`. Nothing is needed if all clients run on this machine. See [the network](../operations/operations.md#the-network).',
+    'Nothing is needed if all clients run on this machine. See [the network](../operations/operations.md#the-network).',
   'network.request_failed': `The broker closes the connection, and stops if the error is a failed assertion. ${BUG}`,
   'network.wrong_protocol':
     "Match the client's address and TLS settings to the [listener](../operations/security.md#listeners).",
@@ -287,7 +281,7 @@ export const ADVICE: Readonly<Record<string, string>> = {
     'The broker repeats the request after `againInMs`. If the warning persists, check with `millrace cluster quorum` that a controller is active.',
   'partition.corrupt_replaced': `The broker [repairs the log by itself](../operations/recovery.md#corruption). ${DISK}`,
   'partition.corrupt_served':
-    "Consumers cannot read the damaged records. Start the partition's other replicas, so that the broker can replace the log. Without another replica, see [corruption](../operations/recovery.md#corruption).",
+    "Start the partition's other replicas, so that the broker can replace the log. Without another replica, see [corruption](../operations/recovery.md#corruption).",
   'partition.corrupt_stray_quarantined':
     'Check the disk, and follow [`partition.stray_quarantined`](#partitionstray_quarantined).',
   'partition.epoch_corrupt':
@@ -297,7 +291,7 @@ export const ADVICE: Readonly<Record<string, string>> = {
   'partition.epoch_unconfirmed':
     'The replicas could hold different records at that offset, and an election may wait for more replicas. See [damaged logs](failures.md#damaged-logs).',
   'partition.offline':
-    "This broker's replica is unusable, and another in-sync replica leads if there is one. Remove the cause in `error`, such as a permission or a full disk, or see [corruption](../operations/recovery.md#corruption).",
+    'Another in-sync replica leads if there is one. Remove the cause in `error`, such as a permission or a full disk, or see [corruption](../operations/recovery.md#corruption).',
   'partition.quarantined': `The broker [sets the damaged log aside](../operations/salvage.md), and repairs the replica by itself. ${DISK}`,
   'partition.removal_failed':
     'Remove the cause in `error`, and restart the broker. **Do not delete the files by hand**, because they may hold records that the new replicas lack. After the restart, `millrace cluster health` reports [such records](../operations/salvage.md).',
@@ -306,9 +300,9 @@ export const ADVICE: Readonly<Record<string, string>> = {
   'partition.start_missing':
     '**The records of the missing segments are lost**, unless you have a [backup](../operations/backup.md#restore). Never remove segment files by hand; use `millrace topic trim`.',
   'partition.stray_quarantined':
-    'The metadata assigns no such replica to this broker, for example because the replica was moved while the broker was down. The log is [set aside](../operations/salvage.md). It may be the only copy of its records. Before you delete it, run `millrace cluster health`, and check that its topic is complete or was deleted on purpose.',
+    'For example, the replica was moved while the broker was down. The log is [set aside](../operations/salvage.md). It may be the only copy of its records. Before you delete it, run `millrace cluster health`, and check that its topic is complete or was deleted on purpose.',
   'peer.connect_failed':
-    'The message says why this node and node `nodeId` cannot connect, although that node is reachable. Compare their `cluster.secret`, `cluster.id`, versions and [certificates](../operations/security.md#between-nodes).',
+    "Node `nodeId` is reachable. Compare both nodes' `cluster.secret`, `cluster.id`, versions and [certificates](../operations/security.md#between-nodes).",
   'peer.falsely_suspected':
     'No data is at risk, but the suspicion may have caused a failover. Look for a [firewall or proxy](failures.md#failure-detection) that rejects connections between the nodes.',
   'peer.rejected':
@@ -318,13 +312,12 @@ export const ADVICE: Readonly<Record<string, string>> = {
   'raft.append_failed':
     'This node could not store metadata from the leader. It fetches rejected records again, and stops if its log has failed. If the warning repeats, check `error` and the disk.',
   'raft.failed':
-    "The message says why this node's part in the metadata quorum has stopped, and the node stops too. Check `cause`, and see [I/O errors](../operations/recovery.md#io-errors) or [corrupt metadata](../operations/recovery.md#corrupt-metadata).",
+    'The node stops. Check `cause`, and see [I/O errors](../operations/recovery.md#io-errors) or [corrupt metadata](../operations/recovery.md#corrupt-metadata).',
   'raft.leader_stale':
-    "The only voter has started from an empty or old disk. **Keep this node's data directory**, which may have the only current metadata. See [replace a disk](../operations/operations.md#replace-a-disk) and [recover the quorum](../operations/operations.md#recover-the-quorum).",
+    "**Keep this node's data directory**, which may have the only current metadata. See [replace a disk](../operations/operations.md#replace-a-disk) and [recover the quorum](../operations/operations.md#recover-the-quorum).",
   'raft.log_lost':
     'This is expected after you have [replaced corrupt metadata](../operations/recovery.md#corrupt-metadata). Keep the other voters running until the node has caught up. Otherwise check the volume.',
-  'raft.message_dropped':
-    'Node `fromId` sent a message that this node cannot decode. If this repeats, compare the versions of both nodes.',
+  'raft.message_dropped': 'If this repeats, compare the versions of this node and node `fromId`.',
   'raft.node_refused':
     "Two nodes have metadata with different histories, and neither overwrites the other's. The message on the node that cannot follow has the remedy. Read [voters without their disks](../operations/operations.md#voters-without-their-disks) before you discard any metadata.",
   'raft.read_failed': 'The follower fetches again. Raise the limit on open files.',
@@ -336,15 +329,15 @@ export const ADVICE: Readonly<Record<string, string>> = {
     "This node's metadata lacks committed changes, and a restart would not notice that. Keep the node stopped, and see [replace a disk](../operations/operations.md#replace-a-disk).",
   'raft.state_disk_full': `This node takes no part in elections until it can write. ${SPACE}`,
   'remote.generation_started':
-    'The cluster has taken over a bucket that another run has written to. This is expected after a move, or a start from [copied or old disks](../operations/tiered-storage.md#copied-and-old-disks). Check that the right cluster owns the bucket before you release the earlier objects.',
+    'This is expected after a move, or a start from [copied or old disks](../operations/tiered-storage.md#copied-and-old-disks). Check that the right cluster owns the bucket before you release the earlier objects.',
   'remote.manifest_rebuilt':
-    "The bucket's list of a partition's objects was unusable. If `missingCount` is not 0, that many offsets are in neither the bucket nor the local log. Put their objects back if you can. [Verify the bucket](../operations/tiered-storage.md#verify).",
+    'If `missingCount` is not 0, that many offsets are in neither the bucket nor the local log. Put their objects back if you can. [Verify the bucket](../operations/tiered-storage.md#verify).',
   'remote.operation_failed':
     'Records stay on the local disk while uploads fail, so the disk can fill. Look up `kind` and `cause` in [monitoring and failures](../operations/tiered-storage.md#monitoring-and-failures).',
   'replication.claim_overruled':
-    'This replica had records that it took for committed, and it now follows the other replicas. The records are [set aside](../operations/salvage.md); check whether you need them.',
+    'The records are [set aside](../operations/salvage.md); check whether you need them.',
   'replication.compacted_log_reset':
-    'The replica fetches the whole log again, and is out of sync meanwhile. Run `millrace cluster health` afterwards, which reports [set-aside records](../operations/salvage.md) that no replica has.',
+    'The replica is out of sync meanwhile. Run `millrace cluster health` afterwards, which reports [set-aside records](../operations/salvage.md) that no replica has.',
   'replication.log_reset':
     'Usually retention has deleted records while the replica was down. The replica catches up by itself.',
   'replication.batch_too_large':
@@ -356,7 +349,7 @@ export const ADVICE: Readonly<Record<string, string>> = {
   'replication.marker_missed':
     'The replica was away for longer than the leader keeps transaction markers. It sets its log aside, and catches up by itself.',
   'replication.mirror_truncated':
-    'The controller has ordered a [mirrored topic](mirrors.md) to drop its records from offset `to` on. This is expected when you [fail over or return](../operations/disaster-recovery.md). You can [salvage](../operations/salvage.md) the records.',
+    'This is expected when you [fail over or return](../operations/disaster-recovery.md). You can [salvage](../operations/salvage.md) the records.',
   'replication.tombstone_missed':
     'The replica was away for longer than `delete.retention.ms`. It sets its log aside, and catches up by itself.',
   'replication.truncation_failed':
@@ -366,9 +359,9 @@ export const ADVICE: Readonly<Record<string, string>> = {
   'retention.confirmed_size_failed':
     'No record is at risk, but [retention by size](../operations/recovery.md#clock-jumps) may pause after a restart. Check `error` and the disk.',
   'sasl.jwks_load_failed':
-    'Tokens that are signed with a key that the broker has not cached cannot be verified. Check that the broker can reach `url`; see [OAuth](../operations/authentication.md#oauth).',
+    'Tokens with other keys fail. Check that the broker can reach `url`; see [OAuth](../operations/authentication.md#oauth).',
   'sasl.mechanism_ignored':
-    'Kerberos clients cannot log in. Remove `GSSAPI` from `sasl.enabled.mechanisms`, and use [another mechanism](../operations/authentication.md).',
+    'Remove `GSSAPI` from `sasl.enabled.mechanisms`, and use [another mechanism](../operations/authentication.md).',
   'sasl.no_users': 'See [users](../operations/authentication.md#users).',
   'sasl.unexpected_error': `The broker closes the connection without a login. ${BUG}`,
   'schemas.worker_failed':

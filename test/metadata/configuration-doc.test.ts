@@ -33,13 +33,14 @@ const valuesOf = ({ allowed }) =>
     .replace(/^a (whole )?number from /, '')
     .replace(/^(\S+) to (2147483647|9223372036854775807|1\.79\S+)$/, '≥ $1')
 
-/** The group setting that a broker setting bounds, if its description says no more than that. */
-const boundedBy = ({ documentation }) =>
-  /^M(?:in|ax)imum of the group setting (\S+)\.$/.exec(documentation)?.[1]
+/** The group setting of which a broker setting is the default, the minimum or the maximum. */
+const groupSettingOf = ({ name, documentation }) =>
+  /^M(?:in|ax)imum of the group setting (\S+)\.$/.exec(documentation)?.[1] ??
+  groupConfigs.definitions.find(({ synonyms }) => synonyms.some((each) => each.name === name))?.name
 
 function settings(definitions) {
   const rows = definitions
-    .filter((each) => !each.isInert && !boundedBy(each))
+    .filter((each) => !each.isInert && !groupSettingOf(each))
     .map((each) => [
       code([each.name]) +
         (each.synonyms.length === 0 ? '' : ` (${code(each.synonyms.map(({ name }) => name))})`),
@@ -51,14 +52,15 @@ function settings(definitions) {
 }
 
 function bounds(definitions) {
-  const rows = [...Map.groupBy(definitions.filter(boundedBy), boundedBy)].map(([setting, pair]) => [
-    code([setting]),
-    ...['Minimum', 'Maximum'].map((word) => {
-      const bound = pair.find(({ documentation }) => documentation.startsWith(word))
-      return `${code([bound.name])}: ${bound.fallback} (${valuesOf(bound)})`
-    }),
-  ])
-  return table(['Group setting', 'Minimum', 'Maximum'], rows)
+  const related = definitions.filter((each) => !each.isInert && groupSettingOf(each))
+  const rows = [...Map.groupBy(related, groupSettingOf).values()].map((three) => {
+    expect(three).toHaveLength(3)
+    return ['Default', 'Minimum', 'Maximum'].map((word) => {
+      const each = three.find(({ documentation }) => documentation.startsWith(word))
+      return `${code([each.name])}: ${each.fallback} (${valuesOf(each)})`
+    })
+  })
+  return table(['Default', 'Minimum', 'Maximum'], rows)
 }
 
 it('docs/reference/configuration.md matches the definitions', () => {
@@ -77,7 +79,7 @@ it('docs/reference/configuration.md matches the definitions', () => {
     `Broker loggers: ${code(LOGGER_NAMES)}.`,
     '## Static broker settings',
     settings(broker.filter(({ update }) => update === 'read-only')),
-    'These static settings bound the group settings. Each has its default, and then its allowed values.',
+    'These static settings give the default and the bounds of a [group setting](#group-settings). Each is shown with its default, and its allowed values.',
     bounds(broker),
     '## Kafka topology keys',
     table(

@@ -1,4 +1,4 @@
-/** MirrorMaker 2, configured as in docs/operations/migration.md, moves topics, configs and group offsets from Kafka to Millrace. */
+/** MirrorMaker 2, configured by examples/mm2.properties, moves topics, configs and group offsets from Kafka to Millrace. */
 import { randomBytes } from 'node:crypto'
 import { readFileSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
@@ -6,7 +6,6 @@ import { afterEach, beforeAll, describe, expect, it, vi } from 'vitest'
 import { Client } from '../../../src/index.ts'
 import { CODEC_NAMES } from '../../../src/records/compression/codec.ts'
 import { ClusterProcesses } from '../../support/cluster-processes.ts'
-import { findSamples } from '../../support/markdown.ts'
 import { temporaryDirectory } from '../../support/temp-directory.ts'
 import { batch, DAY, readBatches, someRecords, T0 } from '../differential/batches.ts'
 import { commit, fetch, fetchOffsets, produce, TOPIC } from '../differential/scenarios/requests.ts'
@@ -129,8 +128,7 @@ async function fill(source) {
 }
 
 function startMirrorMaker(kafka, millrace) {
-  const page = readFileSync(new URL('../../../docs/operations/migration.md', import.meta.url), 'utf8')
-  const { text } = findSamples(page).find(({ language }) => language === 'properties')
+  const text = readFileSync(new URL('../../../examples/mm2.properties', import.meta.url), 'utf8')
   const file = join(temporaryDirectory('mirror-maker'), 'mm2.properties')
   const lines = text.split('\n').filter((line) => !line.includes('bootstrap.servers'))
   writeFileSync(
