@@ -9,7 +9,8 @@ import { Redis } from 'ioredis'
 import { Client } from 'millrace'
 
 const [name = 'thumbnails', prefix = 'bull'] = process.argv.slice(2)
-const priorityOf = (job) => 'normal'
+const PRIORITY_NAMES = {} // By BullMQ's number, as in { 1: 'high' }.
+const priorityOf = (job) => PRIORITY_NAMES[job.priority] ?? 'normal'
 
 const redis = new Redis(process.env.REDIS_URL)
 const source = new Queue(name, { connection: redis, prefix, skipMetasUpdate: true })

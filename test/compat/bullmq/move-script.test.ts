@@ -68,10 +68,7 @@ it("carries each job's kind, ID, priority, due time, attempts and backoff, and l
   const target = closing(client.jobs('untidy', { partitions: 1, priorities: ['high', 'normal'] }))
   await target.configure()
 
-  const result = await move(
-    ['untidy'],
-    ["(job) => 'normal'", "(job) => (job.priority === 1 ? 'high' : 'normal')"],
-  )
+  const result = await move(['untidy'], ['PRIORITY_NAMES = {}', "PRIORITY_NAMES = { 1: 'high' }"])
   expect(result).toMatchObject({ code: 0, counts: { ...NONE, moved: 7, failed: 1 } })
   expect([await source.count(), await source.getFailedCount()]).toEqual([0, 1])
   const jobs = await target.list()
