@@ -27,19 +27,40 @@ function table(titles, rows) {
   return ['<!-- prettier-ignore -->', ...lines].join('\n')
 }
 
+const valuesOf = ({ allowed }) =>
+  allowed
+    .replace(/^true or false$/, 'boolean')
+    .replace(/^a (whole )?number from /, '')
+    .replace(/^(\S+) to (2147483647|9223372036854775807|1\.79\S+)$/, '≥ $1')
+
+/** The group setting of which a broker setting is the default, the minimum or the maximum. */
+const groupSettingOf = ({ name, documentation }) =>
+  /^M(?:in|ax)imum of the group setting (\S+)\.$/.exec(documentation)?.[1] ??
+  groupConfigs.definitions.find(({ synonyms }) => synonyms.some((each) => each.name === name))?.name
+
 function settings(definitions) {
   const rows = definitions
-    .filter(({ isInert }) => !isInert)
-    .map(({ name, synonyms, fallback, allowed, documentation }) => [
-      code([name]) + (synonyms.length === 0 ? '' : ` (${code(synonyms.map((each) => each.name))})`),
-      fallback === '9223372036854775807' ? '2^63-1' : fallback,
-      allowed
-        .replace(/^true or false$/, 'boolean')
-        .replace(/^a (whole )?number from /, '')
-        .replace(/^(\S+) to (2147483647|9223372036854775807|1\.79\S+)$/, '≥ $1'),
-      documentation,
+    .filter((each) => !each.isInert && !groupSettingOf(each))
+    .map((each) => [
+      code([each.name]) +
+        (each.synonyms.length === 0 ? '' : ` (${code(each.synonyms.map(({ name }) => name))})`),
+      each.fallback === '9223372036854775807' ? '2^63-1' : each.fallback,
+      valuesOf(each),
+      each.documentation,
     ])
   return table(['Key', 'Default', 'Values', 'Description'], rows)
+}
+
+function bounds(definitions) {
+  const related = definitions.filter((each) => !each.isInert && groupSettingOf(each))
+  const rows = [...Map.groupBy(related, groupSettingOf).values()].map((three) => {
+    expect(three).toHaveLength(3)
+    return ['Default', 'Minimum', 'Maximum'].map((word) => {
+      const each = three.find(({ documentation }) => documentation.startsWith(word))
+      return `${code([each.name])}: ${each.fallback} (${valuesOf(each)})`
+    })
+  })
+  return table(['Default', 'Minimum', 'Maximum'], rows)
 }
 
 it('docs/reference/configuration.md matches the definitions', () => {
@@ -58,6 +79,8 @@ it('docs/reference/configuration.md matches the definitions', () => {
     `Broker loggers: ${code(LOGGER_NAMES)}.`,
     '## Static broker settings',
     settings(broker.filter(({ update }) => update === 'read-only')),
+    'These static settings give the default and the bounds of a [group setting](#group-settings). Each is shown with its default, and its allowed values.',
+    bounds(broker),
     '## Kafka topology keys',
     table(
       ['Key', 'Description'],
