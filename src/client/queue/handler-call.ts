@@ -35,6 +35,7 @@ export class HandlerCall implements HookedContext {
   retry: { readonly lease: RecordLease; readonly cancel: Cancel } | null = null
   readonly #owner: CallOwner
   #hasTakenSignal = false
+  #isEnded = false
   #resultWaitCount = 0
   /** Whether the application's handler has returned without an interruption, and only its result remains to be stored. */
   #hasReturned = false
@@ -46,7 +47,7 @@ export class HandlerCall implements HookedContext {
   }
 
   get signal(): AbortSignal {
-    if (!this.#hasTakenSignal) callsBySignal.set(this.lease.signal, this)
+    if (!this.#hasTakenSignal && !this.#isEnded) callsBySignal.set(this.lease.signal, this)
     this.#hasTakenSignal = true
     return this.lease.signal
   }
@@ -88,6 +89,14 @@ export class HandlerCall implements HookedContext {
   endTimeout(): void {
     this.cancelTimeout?.()
     this.#hasReturned = !this.isOverruled
+  }
+
+  /** Called when the handler has ended. A signal that the application keeps must not keep the job in memory. */
+  end(): void {
+    this.#isEnded = true
+    this.cancelTimeout?.()
+    this.cancelGrace?.()
+    if (this.#hasTakenSignal) callsBySignal.delete(this.lease.signal)
   }
 
   takeRetry(): RecordLease | null {

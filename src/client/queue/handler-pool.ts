@@ -324,8 +324,7 @@ export class HandlerPool<K, V> {
       call.cancelTimeout = clock.after(handlerTimeoutMs, () => this.#timeOut(call, record))
     this.#running.set(lease, call)
     void this.#handle(call, record).then(() => {
-      call.cancelTimeout?.()
-      call.cancelGrace?.()
+      call.end()
       if (this.#abandoned.delete(call)) this.#abandonBlocking()
       else this.#freeSlot(call)
       this.#dispatch()

@@ -105,3 +105,21 @@ it.each(['consumer', 'classic'])(
     expect((await world.run(admin.describeGroups(['g'])))[0].members).toHaveLength(1)
   },
 )
+
+it.each(['member', 'worker'])('keeps no record alive through the signal of a %s', async (kind) => {
+  await using scene = await startScene({ t: 1 })
+  const client = scene.world.client('a')
+  const reader = kind === 'member' ? scene.member({}, client) : client.queue({ group: 'w', topics: ['t'] })
+  const [signals, headers] = [[], []]
+  void reader.run((record, { signal }) => {
+    signals.push(signal)
+    headers.push(new WeakRef(record.headers))
+  })
+  for (let count = 1; count <= 5; count++) {
+    await scene.world.run(client.producer().send({ topic: 't', value: 'v', headers: { a: 'b' } }))
+    await scene.world.run(() => headers.length === count)
+  }
+  await collectInTurns()
+  expect(headers.slice(0, 3).map((one) => one.deref())).toEqual(repeat(undefined, 3))
+  expect(signals).toHaveLength(5)
+})
