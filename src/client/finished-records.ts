@@ -8,7 +8,7 @@
  * - What does not fit, or is in doubt, is cut off the end. An older record of a key is thus never repeated while a newer one is skipped.
  */
 import { ZERO_UUID } from '../bytes/uuid.ts'
-import { epochAt, epochsFrom, type EpochStart } from './consumer/leader-epochs.ts'
+import { epochAt, epochsFrom, type EpochStart } from '../records/leader-epochs.ts'
 
 export interface FinishedRecords {
   /** The offset after the newest finished record. Each lower offset is finished, has no record, or is in `unfinished`. */

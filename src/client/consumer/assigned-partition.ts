@@ -15,7 +15,7 @@ import type { TopicPartition } from '../cluster/topic-info.ts'
 import type { UnfinishedRecord } from '../monitor-types.ts'
 import type { FetchedChunk } from './fetched-chunk.ts'
 import { Deferral } from './deferral.ts'
-import { epochAt } from './leader-epochs.ts'
+import { epochAt } from '../../records/leader-epochs.ts'
 import { OffsetGuess } from './offset-guess.ts'
 import { ReadSource } from './read-source.ts'
 

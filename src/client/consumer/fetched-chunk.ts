@@ -43,7 +43,7 @@ import {
   type Deserializers,
   type KeyAndValue,
 } from './async-deserializers.ts'
-import type { EpochStart } from './leader-epochs.ts'
+import type { EpochStart } from '../../records/leader-epochs.ts'
 import { PlainRecord } from './plain-record.ts'
 import { runtime } from '../runtime.ts'
 import { CODEC_NAMES } from '../../records/compression/codec.ts'

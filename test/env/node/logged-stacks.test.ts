@@ -1,7 +1,7 @@
 /** The stack traces of failed handlers in the default log. */
 import { afterEach, expect, it, vi } from 'vitest'
 import { STACK_LENGTH_MAX, stackOf } from '../../../src/base/stack-text.ts'
-import { errorOf } from '../../../src/client/consumer/failure-reason.ts'
+import { errorOf } from '../../../src/client/failure-reason.ts'
 import { lineLogger } from '../../../src/env/node/node-logger.ts'
 
 afterEach(() => void vi.useRealTimers())

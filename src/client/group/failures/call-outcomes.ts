@@ -10,7 +10,7 @@
 import { withoutFrames } from '../../../base/stack-text.ts'
 import { ClientError } from '../../client-error.ts'
 import type { ConsumerRecord } from '../../consumer/consumer-options.ts'
-import { RejectError } from '../../consumer/reject-error.ts'
+import { RejectError } from '../../reject-error.ts'
 import type { Handover } from '../handover/handover.ts'
 import type { Attempts, GroupLog, NextStep, RetryPolicy } from './retry-policy.ts'
 

@@ -11,7 +11,7 @@
 import type { AssignedPartition, DecodedRecords, TakenRecords } from '../../../consumer/assigned-partition.ts'
 import type { ConsumerRecord } from '../../../consumer/consumer-options.ts'
 import type { WorkerSource } from '../../../consumer/consumer.ts'
-import { epochsFrom, type EpochStart } from '../../../consumer/leader-epochs.ts'
+import { epochsFrom, type EpochStart } from '../../../../records/leader-epochs.ts'
 import { hasFinished, type FinishedRecords } from '../../../finished-records.ts'
 import type { UnfinishedRecord } from '../../../monitor-types.ts'
 import { forgetFinished, noteFinished, noteTaken } from '../../commits/processed-offset.ts'

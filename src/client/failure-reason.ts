@@ -1,6 +1,6 @@
 /** Converts any value that a handler has thrown into text or into an `Error`. */
-import { withoutFrames } from '../../base/stack-text.ts'
-import { CAUSE_SEPARATOR, REASON_LENGTH_MAX } from '../../protocol/messages/share-acknowledge.ts'
+import { withoutFrames } from '../base/stack-text.ts'
+import { CAUSE_SEPARATOR, REASON_LENGTH_MAX } from '../protocol/messages/share-acknowledge.ts'
 
 /** How many levels of causes and aggregated errors are followed. The limit is needed because they may form a cycle. */
 const DEPTH_MAX = 4

@@ -1,5 +1,5 @@
 /** The error with which a handler rejects a record. */
-import { brandErrorClass } from '../../base/error-brand.ts'
+import { brandErrorClass } from '../base/error-brand.ts'
 
 /**
  * Throw this error from a handler if retrying the record is futile. The record then goes to the dead-letter topic. If
