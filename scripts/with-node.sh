@@ -13,7 +13,7 @@ root=$(cd "$(dirname "${BASH_SOURCE[0]}")/.." && pwd)
 version_of() {
   case $1 in
     image) sed -n 's/^ARG NODE_IMAGE=node:\([0-9][0-9.]*\).*/\1/p' "$root/deploy/docker/Dockerfile" ;;
-    oldest) sed -n 's/^ *"node": ">=\([0-9]*\).*/\1.0/p' "$root/package.json" ;;
+    oldest) sed -n 's/^ *"node": ">=\([0-9.]*\).*/\1/p' "$root/package.json" ;;
     *) echo "$1" ;;
   esac
 }

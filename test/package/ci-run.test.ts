@@ -97,7 +97,7 @@ describe.skipIf(process.platform !== 'linux')('scripts/with-node.sh', () => {
   it('reads the versions from the Dockerfile and from package.json', async () => {
     const [, image] = await withNode('--version', 'image')
     expect(readFileSync(join(REPOSITORY, 'deploy/docker/Dockerfile'), 'utf8')).toContain(`=node:${image}-`)
-    expect(await withNode('--version', 'oldest')).toEqual([0, '26.0'])
+    expect(await withNode('--version', 'oldest')).toEqual([0, '26.1'])
   })
 
   it('installs nothing for the current version', async () => {
