@@ -154,7 +154,7 @@ export function findUnreadJobs(queue: QueueDescription): Note[] {
     .filter(([topic]) => isUnread(queue, topic))
     .map(([topic, some]) => ({
       message: `No worker of queue ${groupId} reads topic ${topic}, which has ${countJobs(some.reduce((sum, one) => sum + one.depth!, 0))} unfinished`,
-      advice: 'Add that topic, or its priority, to the workers, and restart them',
+      advice: 'Grant the workers READ on that topic, or add it to their topics',
       partitions: some.map(({ partition }) => `${topic}-${partition}`),
     }))
 }
