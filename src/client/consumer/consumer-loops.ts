@@ -77,7 +77,7 @@ type Result<T> = IteratorResult<T, undefined>
 /** What differs between the iterator over records and that over batches. */
 interface LoopSteps<T> {
   /** Returns the next item if the loop has it already, and otherwise null. */
-  takeHeld(): Result<T> | null
+  takeHeld(): Promise<Result<T>> | null
   /** Ends the delivery of the last records, before the loop waits or is left. */
   finish(): void
   wait(isLeft: () => boolean): Promise<Result<T> | null>
@@ -102,7 +102,7 @@ function loopOf<K, V, T>(source: LoopSource<K, V>, steps: LoopSteps<T>): AsyncIt
       if (isDone) return leave()
       const held = steps.takeHeld()
       if (held === null) steps.finish()
-      return held ?? (await steps.wait(() => isDone)) ?? leave()
+      return (await (held ?? steps.wait(() => isDone))) ?? leave()
     } catch (error) {
       leave()
       throw error
@@ -111,10 +111,7 @@ function loopOf<K, V, T>(source: LoopSource<K, V>, steps: LoopSteps<T>): AsyncIt
     }
   }
   return {
-    next: () => {
-      const held = lock.isLocked ? null : steps.takeHeld()
-      return held === null ? fetchNext() : Promise.resolve(held)
-    },
+    next: () => (lock.isLocked ? null : steps.takeHeld()) ?? fetchNext(),
     return: async () => leave(),
     [Symbol.asyncIterator]() {
       return this
@@ -137,7 +134,9 @@ export function recordLoop<K, V>(
   }
   return loopOf(source, {
     takeHeld: () =>
-      current !== null && source.isServable(current) && signal?.aborted !== true ? take(current) : null,
+      current !== null && source.isServable(current) && signal?.aborted !== true
+        ? Promise.resolve(take(current))
+        : null,
     finish: () => {
       if (current !== null) source.keep(current)
       current = null
