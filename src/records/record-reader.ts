@@ -260,18 +260,15 @@ export class RecordCursor {
     cursor.position++ // attributes: unused in format 2
     const timestampDelta = cursor.varlong()
     const offsetDelta = cursor.varint()
-    if (offsetDelta <= this.#offsetDelta || offsetDelta > this.#lastOffsetDelta) {
-      this.#fail(
-        `offset delta ${offsetDelta} follows ${this.#offsetDelta}, with ${this.#lastOffsetDelta} as the last`,
-      )
-    }
+    if (offsetDelta <= this.#offsetDelta || offsetDelta > this.#lastOffsetDelta) this.#failOrder(offsetDelta)
     this.#offsetDelta = offsetDelta
     this.key = this.#bytes(end)
     this.value = this.#bytes(end)
-    const headerCount = cursor.varint()
-    this.headers = headerCount === 0 ? NO_HEADERS : this.#headers(headerCount, end)
-    if (cursor.position !== end)
-      this.#fail(`a record ends ${end - cursor.position} bytes before its length says`)
+    // Most records have no headers, and so end with a zero byte. Testing for it saves reading an integer.
+    if (cursor.position + 1 === end && cursor.bytes[cursor.position] === 0) {
+      cursor.position = end
+      this.headers = NO_HEADERS
+    } else this.headers = this.#headers(end)
     this.offset = this.#baseOffset + offsetDelta
     this.timestamp = this.#usesAppendTime ? this.#baseTimestamp : this.#baseTimestamp + timestampDelta
   }
@@ -288,8 +285,10 @@ export class RecordCursor {
     return new this.#Bytes(this.#buffer, this.#byteOffset + start, length)
   }
 
-  #headers(count: number, end: number): readonly RecordHeader[] {
+  /** Reads the headers, with which a record ends. */
+  #headers(end: number): readonly RecordHeader[] {
     const cursor = this.#cursor
+    const count = cursor.varint()
     if (count < 0 || count * RECORD_HEADER_BYTES_MIN > end - cursor.position) {
       this.#fail(`a record claims ${count} headers in ${end - cursor.position} bytes`)
     }
@@ -299,7 +298,15 @@ export class RecordCursor {
       if (key === null) this.#fail('a header key is null')
       headers.push({ key: decodeUtf8(key, 0, key.length), value: this.#bytes(end) })
     }
+    if (cursor.position !== end)
+      this.#fail(`a record ends ${end - cursor.position} bytes before its length says`)
     return headers
+  }
+
+  #failOrder(delta: number): never {
+    this.#fail(
+      `offset delta ${delta} follows ${this.#offsetDelta}, with ${this.#lastOffsetDelta} as the last`,
+    )
   }
 
   #finish(): void {
