@@ -22,6 +22,8 @@ export type BrokerContext = Pick<WorkloadContext, 'onClose' | 'profileDirectory'
 
 /** The built command, seen from `dist/bench/`. */
 export const MAIN = fileURLToPath(new URL('../cli/main.js', import.meta.url))
+/** The bundled library, which applications run. */
+export const LIBRARY = fileURLToPath(new URL('../lib/index.js', import.meta.url))
 /** A file of the built checkout that `--baseline` names, if it is given. */
 export function findBaseline(
   { baseline }: WorkloadContext,

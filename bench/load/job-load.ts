@@ -2,7 +2,7 @@
 import { createRequire } from 'node:module'
 import { setTimeout as sleep } from 'node:timers/promises'
 import { pathToFileURL } from 'node:url'
-import * as own from '../../src/index.ts'
+import type * as own from '../../src/index.ts'
 import { timed } from '../usage.ts'
 
 export const JOB_CONCURRENCY = 8
@@ -11,8 +11,8 @@ const TEXT = 'x'.repeat(64)
 
 interface MillraceTarget {
   readonly bootstrap: string
-  /** The client of another build. */
-  readonly library?: string | undefined
+  /** The path of the client's module. */
+  readonly library: string
 }
 
 export type JobTarget = MillraceTarget | { readonly redisPort: number; readonly bullmq: string }
@@ -115,8 +115,7 @@ async function openMillrace(
   name: string,
   oneKeyMs?: number,
 ): Promise<JobQueue> {
-  const { Client, json, NOT_BEFORE_HEADER } =
-    library === undefined ? own : ((await import(pathToFileURL(library).href)) as typeof own)
+  const { Client, json, NOT_BEFORE_HEADER } = (await import(pathToFileURL(library).href)) as typeof own
   const client = new Client({ bootstrap })
   await client.admin().createQueue(name, { partitions: 1, orderByKey: oneKeyMs !== undefined })
   const key = oneKeyMs === undefined ? null : 'account'

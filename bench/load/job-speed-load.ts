@@ -2,13 +2,13 @@
 import { createRequire } from 'node:module'
 import { setTimeout as sleep } from 'node:timers/promises'
 import { pathToFileURL } from 'node:url'
-import * as own from '../../src/index.ts'
+import type * as own from '../../src/index.ts'
 import { threadsCpuMs, totalCpuMs } from '../process-stats.ts'
 import { perSecond } from './per-second.ts'
 
 export type JobSpeedTarget =
-  /** `library` is the client of another build. */
-  | { readonly bootstrap: string; readonly library?: string | undefined }
+  /** `library` is the path of the client's module. */
+  | { readonly bootstrap: string; readonly library: string }
   /** `bullmq` is the path of that package. */
   | { readonly bullmq: string; readonly backend: 'redis' | 'postgres'; readonly port: number }
 
@@ -303,7 +303,7 @@ async function openMillrace(
   name: string,
   hasResults: boolean,
 ): Promise<JobQueue> {
-  const { Client } = library === undefined ? own : ((await import(pathToFileURL(library).href)) as typeof own)
+  const { Client } = (await import(pathToFileURL(library).href)) as typeof own
   const [producer, worker] = [new Client({ bootstrap }), new Client({ bootstrap })]
   const settings = hasResults ? { priorities: ['urgent', 'normal'], outcomes: true } : {}
   const jobs = producer.jobs<Job>(name, settings)

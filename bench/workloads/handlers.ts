@@ -4,12 +4,11 @@
  */
 import { join } from 'node:path'
 import { Client } from '../../src/index.ts'
-import { BrokerProcess, findBaseline } from '../broker-process.ts'
+import { BrokerProcess, findBaseline, LIBRARY } from '../broker-process.ts'
 import type { HandlerResult, HandlerWork } from '../load/handler-load.ts'
 import { startLoad } from '../load/start-load.ts'
 import { NO_CONDITIONS, type Case, type Metric, type Workload } from '../workload.ts'
 
-const LIBRARY = join(import.meta.dirname, '../../lib/index.js')
 const TOPIC = 'backlog'
 const KEY_COUNT = 200
 const VALUE_BYTES = 100

@@ -5,7 +5,7 @@
 import { existsSync, mkdtempSync } from 'node:fs'
 import { join } from 'node:path'
 import { freePorts } from '../../src/env/node/launch/free-ports.ts'
-import { BrokerProcess, findBaseline } from '../broker-process.ts'
+import { BrokerProcess, findBaseline, LIBRARY } from '../broker-process.ts'
 import { JOB_TEXT_BYTES, type JobSpeedTarget, type JobSpeedWork } from '../load/job-speed-load.ts'
 import { startLoad } from '../load/start-load.ts'
 import { bullmqPath } from '../peers/install.ts'
@@ -93,7 +93,7 @@ export const jobSpeeds: Workload = {
       directory: join(context.directory, 'broker'),
     })
     const systems: QueueSystem[] = [
-      { name: 'Millrace', durability: 'disk', target: { bootstrap }, serverPid: pid },
+      { name: 'Millrace', durability: 'disk', target: { bootstrap, library: LIBRARY }, serverPid: pid },
       ...(context.baseline === null ? [] : [await startBaseline(context)]),
       ...(context.isToy ? [] : await startBullmqSystems(context)),
     ]
@@ -141,7 +141,7 @@ async function startBaseline(context: WorkloadContext): Promise<QueueSystem> {
     name: 'baseline',
     serverPid: pid,
     durability: 'disk',
-    target: { bootstrap, library: findBaseline(context, 'dist/lib/index.js') },
+    target: { bootstrap, library: findBaseline(context, 'dist/lib/index.js')! },
   }
 }
 

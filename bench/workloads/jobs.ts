@@ -2,7 +2,7 @@
 import { existsSync, mkdtempSync } from 'node:fs'
 import { join } from 'node:path'
 import { freePorts } from '../../src/env/node/launch/free-ports.ts'
-import { BrokerProcess, findBaseline } from '../broker-process.ts'
+import { BrokerProcess, findBaseline, LIBRARY } from '../broker-process.ts'
 import { JOB_CONCURRENCY, type JobResult, type JobTarget, type JobWork } from '../load/job-load.ts'
 import { startLoad } from '../load/start-load.ts'
 import { bullmqPath } from '../peers/install.ts'
@@ -82,7 +82,7 @@ async function startServer(
     broker,
     {
       bootstrap: broker.bootstrap,
-      library: isBaseline ? findBaseline(context, 'dist/lib/index.js') : undefined,
+      library: isBaseline ? findBaseline(context, 'dist/lib/index.js')! : LIBRARY,
     },
   ]
 }
