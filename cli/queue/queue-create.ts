@@ -49,7 +49,7 @@ export function createCommand(context: Context): Command {
   )
 }
 
-/** Warns if the dead-letter topic has limited retention, which happens if it existed before and kept its own configs. */
+/** Warns if the dead-letter topic has limited retention, which happens if it existed before with limits of its own. */
 async function warnOfRetention({ err }: Context, client: Client, topic: string): Promise<void> {
   const [described] = await client
     .admin()

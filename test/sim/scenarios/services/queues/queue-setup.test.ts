@@ -454,3 +454,25 @@ it('refuses keyConcurrency until the upgrade is finalized, because a broker of 0
   await expect(run(open({ keyConcurrency: 2 }).run(() => undefined))).rejects.toThrow(refusal)
   expect((await settingsOf()).keyConcurrency).toBe(0)
 })
+
+describe.each([
+  ['createQueue', ({ admin }) => admin.createQueue('q', { deadLetterTopic: 'failed' })],
+  ['a handle', ({ open }) => open({ deadLetterTopic: 'failed' }).add(1)],
+  [
+    'configureQueue',
+    async ({ admin }) => {
+      await admin.createQueue('q')
+      await admin.configureQueue('q', { deadLetterTopic: 'failed' })
+    },
+  ],
+])('an existing topic that %s chooses for dead letters', (_, choose) => {
+  it.each([
+    ['keeps them if it has no retention of its own', {}, '-1'],
+    ['keeps its own retention', { 'retention.ms': DAY_MS }, String(DAY_MS)],
+  ])('%s', async (_, configs, expected) => {
+    const scene = await start()
+    await scene.run(scene.admin.createTopics([{ name: 'failed', configs }]))
+    await scene.run(choose(scene))
+    expect(await scene.configOf('failed', 'retention.ms')).toBe(expected)
+  })
+})
