@@ -60,6 +60,7 @@ import {
 } from './commits/offsets.ts'
 import type { GroupMetadata, OffsetToCommit } from '../cluster/commit-types.ts'
 import { applicationMetadata } from '../../records/offset-metadata.ts'
+import { removeFinished } from './commits/finished-removal.ts'
 import { PartitionBaseline } from './commits/partition-baseline.ts'
 import { ExpectedAssignment } from './handover/expected-assignment.ts'
 import { isDeliverable, Progress, type InFlightWork, type TopicPartitionState } from './commits/progress.ts'
@@ -225,12 +226,7 @@ export class GroupConsumer<K = RecordBytes | null, V = RecordBytes | null> {
       onUnreachable: (error) => this.#unreachable(error),
       onFailed: (error) => this.#failed(error),
     })
-    this.#offsets = new GroupOffsets(
-      coordinator,
-      this.#membership,
-      config.instanceId,
-      () => this.#looksAhead !== false,
-    )
+    this.#offsets = new GroupOffsets(coordinator, this.#membership, config.instanceId)
     this.#progress = new Progress(cluster.ports.clock, config.handlerTimeoutMs, (workId, owned) =>
       this.#handlerTimedOut(workId, owned),
     )
@@ -258,7 +254,10 @@ export class GroupConsumer<K = RecordBytes | null, V = RecordBytes | null> {
       baseline: this.#baseline,
       commitProcessed: (partitions) => this.#autoCommit.commitProcessed(partitions),
       callListener: (what, partitions) => this.#callListener(what, partitions),
-      onPartitionsAdded: (partitions) => this.#pauseNewPartitions(partitions),
+      onPartitionsAdded: (partitions) => {
+        this.#pauseNewPartitions(partitions)
+        if (this.#looksAhead === false) this.#removeFinished(partitions)
+      },
       onSettled: () => this.#settled(),
     })
     this.#expected = new ExpectedAssignment({ ...ports, coordinator, rebalance: this.#rebalance })
@@ -602,6 +601,7 @@ export class GroupConsumer<K = RecordBytes | null, V = RecordBytes | null> {
     const owned = this.#owned(partition, 'seek')
     this.#engine.seek(partition, to)
     this.#progress.seek(owned, typeof to === 'number' ? to : null)
+    this.#removeFinished([owned])
   }
 
   /**
@@ -752,14 +752,20 @@ export class GroupConsumer<K = RecordBytes | null, V = RecordBytes | null> {
     return this.#looksAhead !== true || (isFailed && owned.processedOffset === failed.offset)
   }
 
-  /** A loop that skips no finished records fetches the offsets again, so that the coordinator removes their lists (G14). */
   #noteLoop(looksAhead: boolean): void {
-    const couldSkip = this.#looksAhead !== false
     this.#looksAhead = looksAhead
-    if (looksAhead || !couldSkip) return
-    const listed = this.#progress.all().filter(({ committedFinished }) => committedFinished !== '')
-    // If the fetch fails, the member's next commit replaces the lists.
-    this.#offsets.committed(listed, {}, false).catch(() => undefined)
+    if (!looksAhead) this.#removeFinished(this.#progress.all())
+  }
+
+  #removeFinished(partitions: readonly TopicPartitionState[]): void {
+    const ports = {
+      engine: this.#engine,
+      offsets: this.#offsets,
+      signal: this.#closing.signal,
+      isReadable: (owned: TopicPartitionState) => this.#isReadable(owned),
+      onFailed: (error: unknown) => this.#failed(error),
+    }
+    void removeFinished(ports, partitions)
   }
 
   /** Whether `#engine` still reads the partition: its revocation has not begun, and this group consumer is open. */

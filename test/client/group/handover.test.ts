@@ -171,6 +171,18 @@ it.each([
   ])
 })
 
+async function storedMetadata({ admin }, isStable = true) {
+  const requests = Admin.requestsOf(admin)
+  const [group] = await listGroupOffsets(
+    requests,
+    ['g'],
+    { partitions: [PARTITION] },
+    isStable,
+    (text) => text,
+  )
+  return group.offsets[0].metadata
+}
+
 describe('orderByKey', () => {
   it.each(['its signal', 'close', 'a revocation'])(
     'repeats nothing of a full look-ahead after a stop by %s',
@@ -220,11 +232,7 @@ describe('orderByKey', () => {
     'shows finished records only until a %s member that skips nothing takes the partition',
     async (protocol) => {
       await using scene = await startScene({ t: 1 })
-      const stored = async () => {
-        const requests = Admin.requestsOf(scene.admin)
-        const listing = listGroupOffsets(requests, ['g'], { partitions: [PARTITION] }, true, (text) => text)
-        return (await scene.world.run(listing))[0].offsets[0].metadata
-      }
+      const stored = () => scene.world.run(storedMetadata(scene))
       const member = scene.member({ from: 'end', key: text, protocol })
       void member.run(({ key }, { signal }) => key === 'hot' && untilAborted(signal), { orderByKey: true })
       await scene.world.clock.advance(3_000)
@@ -236,6 +244,42 @@ describe('orderByKey', () => {
       await scene.world.clock.advance(3_000)
       // Release 0.8.0 reads the count only from this exact text.
       expect(await stored()).toBe('millrace.partitions=1')
+    },
+  )
+
+  it('removes the finished records before a transaction commits an offset', async () => {
+    await using scene = await startScene({ t: 1 })
+    const member = scene.member({ key: text })
+    void member.run(({ key }, { signal }) => key === 'hot' && untilAborted(signal), { orderByKey: true })
+    await scene.sendKeys(['hot', 'a', 'a'])
+    await scene.world.clock.advance(9_000)
+    await scene.world.run(member.close())
+    expect(await scene.world.run(storedMetadata(scene))).toContain('finished')
+    // While the offset is pending, a fetch cannot remove the list without overwriting that offset.
+    const sending = scene.driver.producer({ transactionalId: 'x' }).transaction(async (transaction) => {
+      await transaction.sendOffsets('g', [{ ...PARTITION, offset: 1 }])
+      expect(await storedMetadata(scene, false)).toBe('')
+    })
+    await scene.world.run(sending)
+    expect(await scene.committed()).toBe(1)
+  })
+
+  it.each([0, 1, 2, 3, 5, 8, 13, 21])(
+    'removes the finished records before a plain loop that starts %i ms into a join repeats one',
+    async (ms) => {
+      await using scene = await startScene({ t: 1 })
+      const member = scene.member({ key: text })
+      void member.run(({ key }, { signal }) => key === 'hot' && untilAborted(signal), { orderByKey: true })
+      await scene.sendKeys(['hot', 'a', 'a'])
+      await scene.world.clock.advance(9_000)
+      await scene.world.run(member.close())
+      const next = scene.member({ commit: 'manual' })
+      void next.ready()
+      await scene.world.clock.advance(ms)
+      const seen = []
+      void next.run(async () => void seen.push(await storedMetadata(scene)))
+      await scene.world.run(() => seen.length > 0)
+      expect(seen[0]).toBe('')
     },
   )
 

@@ -91,7 +91,6 @@ export class GroupOffsets {
   readonly #coordinator: GroupCoordinator
   readonly #membership: Membership
   readonly #instanceId: string | null
-  readonly #skipsFinished: () => boolean
   readonly #commits = new SerialQueue(COMMITS_WAITING_MAX)
   readonly #unanswered: UnansweredCommits
   /** An abort controller for each pending commit. All are aborted if a shutdown exceeds `closeTimeoutMs`. */
@@ -108,14 +107,7 @@ export class GroupOffsets {
    */
   #shortCloseUntilMs = -Infinity
 
-  /** @param skipsFinished - Whether the member skips the finished records that a commit lists. If not, a fetch removes the list. */
-  constructor(
-    coordinator: GroupCoordinator,
-    membership: Membership,
-    instanceId: string | null,
-    skipsFinished: () => boolean,
-  ) {
-    this.#skipsFinished = skipsFinished
+  constructor(coordinator: GroupCoordinator, membership: Membership, instanceId: string | null) {
     this.#coordinator = coordinator
     this.#membership = membership
     this.#instanceId = instanceId
@@ -173,7 +165,11 @@ export class GroupOffsets {
     const atRisk = partitions.filter((owned) => this.#unanswered.isAtRisk(owned))
     if (atRisk.length === 0) return
     const task: CommitTask = async (send, { signal }) => {
-      const stored = await this.committed(atRisk, { signal, timeoutMs: UNDO_TIMEOUT_MS }, false)
+      const stored = await this.committed(
+        atRisk,
+        { signal, timeoutMs: UNDO_TIMEOUT_MS },
+        { waitsForTransactions: false },
+      )
       const offsets = new Map(stored.map((one) => [nameOf(one), one.offset]))
       await send(
         atRisk.flatMap((one) => this.#unanswered.findRepair(one, offsets.get(nameOf(one)) ?? -1) ?? []),
@@ -268,13 +264,15 @@ export class GroupOffsets {
   /**
    * Fetches the group's committed offsets, with their metadata exactly as it is stored.
    *
-   * @param waitsForTransactions - Whether to wait for offsets that are pending in open transactions.
+   * By default it waits for offsets that are pending in open transactions. Without `keepsFinished`, the coordinator removes the
+   * lists of finished records. That is always safe, so it needs no membership.
+   *
    * @throws {ClientError} As `commit`.
    */
   async committed(
     partitions: readonly OwnedPartition[],
     options: OffsetOptions = {},
-    waitsForTransactions = true,
+    { waitsForTransactions = true, keepsFinished = true } = {},
   ): Promise<CommittedOffset[]> {
     if (partitions.length === 0) return []
     const attempted = `Cannot fetch the committed offsets of group '${this.#groupId}'`
@@ -290,7 +288,7 @@ export class GroupOffsets {
         groupId: this.#groupId,
         topics: topics.map(({ name, topicId, items }) => ({ name, topicId, partitionIndexes: items })),
       }
-      const member = epoch > 0 && !isClassic ? { memberId, memberEpoch: epoch } : {}
+      const member = epoch > 0 && !isClassic && keepsFinished ? { memberId, memberEpoch: epoch } : {}
       let version = GROUPS_SINCE_VERSION
       const response = await this.#coordinator.request(
         'OffsetFetch',
@@ -299,7 +297,7 @@ export class GroupOffsets {
           return {
             ...(version >= GROUPS_SINCE_VERSION ? { groups: [{ ...request, ...member }] } : request),
             ...(waitsForTransactions && version >= STABLE_SINCE_VERSION ? { requireStable: true } : {}),
-            keepsFinished: this.#skipsFinished(),
+            keepsFinished,
           }
         },
         { timeoutMs, signal: options.signal },

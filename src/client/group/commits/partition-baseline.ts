@@ -86,7 +86,7 @@ export class PartitionBaseline {
       .filter(({ topic }) => incomplete.has(topic))
       .flatMap((one) => Array.from({ length: this.#countOf(one) }, (_, partition) => ({ ...one, partition })))
       .filter(({ topic, partition }) => !requested.has(`${topic}-${partition}`))
-    const more = await this.#offsets.committed(others, { signal }, false)
+    const more = await this.#offsets.committed(others, { signal }, { waitsForTransactions: false })
     for (const one of topics.values()) this.#counts.set(keyOf(one), this.#countOf(one))
     for (const { topic, metadata } of [...committed, ...more]) {
       const one = topics.get(topic)!

@@ -106,7 +106,9 @@ function withFinished(
   finished: FinishedRecords | null,
 ): OwnedOffset {
   const { topic, partition } = owned
-  return { topic, partition, offset, owned, finished: encodeFinished(owned, offset, finished) }
+  const text = encodeFinished(owned, offset, finished)
+  owned.mayBeListed ||= text !== ''
+  return { topic, partition, offset, owned, finished: text }
 }
 
 /** Drops what had finished, because the position has moved or the log has changed. The next commit replaces the stored list. */

@@ -31,6 +31,9 @@ export interface TopicPartitionState extends OwnedPartition {
   committed: number | null
   /** The text for finished records that was last committed (finished-records.ts). */
   committedFinished: string
+  /** Whether the coordinator may have a list of finished records, and how many removals of one are in progress (finished-removal.ts). */
+  mayBeListed: boolean
+  removalCount: number
   /** What had finished above `processedOffset` before `window` began, under this or an earlier owner. Null once it no longer applies. */
   finished: FinishedRecords | null
   window: WindowProgress | null
@@ -117,9 +120,10 @@ export function isDeliverable({
   isPaused,
   isAwaitingOnAssigned,
   isRevoking,
+  removalCount,
   lost,
 }: TopicPartitionState): boolean {
-  return !isPaused && !isAwaitingOnAssigned && !isRevoking && !lost.signal.aborted
+  return !isPaused && !isAwaitingOnAssigned && !isRevoking && removalCount === 0 && !lost.signal.aborted
 }
 
 /** The failed attempts of one record. */
@@ -219,6 +223,8 @@ export class Progress {
       topicId,
       committed,
       committedFinished,
+      mayBeListed: committedFinished !== '',
+      removalCount: 0,
       finished,
       window: null,
       // No handler will commit the records that it skips.

@@ -371,7 +371,12 @@ export class GroupShard {
       metadataBytesMax: this.#context.config.offsetMetadataBytesMax,
       nowMs: this.#time.stampMs(),
     })
-    await this.#context.write(pending.records, { producerId, producerEpoch })
+    // Remove the lists of finished records first. A later removal would supersede the pending offsets.
+    const unlisted = pending.records.flatMap(({ key }) => this.#offsets.withoutFinished(key) ?? [])
+    await Promise.all([
+      unlisted.length > 0 && this.#context.write(unlisted),
+      this.#context.write(pending.records, { producerId, producerEpoch }),
+    ])
     return { topics: pending.topics }
   }
 
@@ -380,9 +385,9 @@ export class GroupShard {
   }
 
   /**
-   * A member fetches a partition's offset before it reads the partition. Unless it skips the finished records that the commit lists, the
-   * list is removed first (G14). Otherwise the member could repeat an older record of a key and leave without a commit, and the next
-   * owner would skip the newer ones.
+   * A reader fetches a partition's offset before it reads the partition. Unless it skips the finished records that the commit lists, the
+   * list is removed first (G14). Otherwise the reader could repeat an older record of a key and leave without a commit, and the next
+   * owner would skip the newer ones. Many readers do not name themselves, so only a fetch of all offsets counts as a monitor's.
    *
    * @param apiVersion - The version of the OffsetFetch request.
    */
@@ -392,17 +397,15 @@ export class GroupShard {
     { requireStable = false, keepsFinished = false } = {},
   ): Promise<{ groupId: string; topics: FetchedTopic[]; errorCode: number }> {
     const { groupId, memberId, memberEpoch, topics } = query
-    const group = this.#groups.find(groupId)
-    const fault = group?.findFetchFault({ memberId, memberEpoch }) ?? null
+    const fault = this.#groups.find(groupId)?.findFetchFault({ memberId, memberEpoch }) ?? null
     if (fault !== null) return { groupId, topics: [], errorCode: errorCode(fault) }
     const byId = apiVersion >= FETCH_BY_ID_VERSION
     const fetched = this.#offsets.query(groupId, topics, this.#context.image(), byId)
     if (requireStable) this.#offsets.hideUnstable(groupId, fetched, this.#context.image(), byId)
-    const mayBeMember = memberId !== null || (topics !== null && group?.hasClassicMembers === true)
-    const records =
-      mayBeMember && !keepsFinished
-        ? this.#offsets.removeFinished(groupId, fetched, this.#context.image(), byId)
-        : []
+    const mayBeReader = !keepsFinished && (topics !== null || memberId !== null)
+    const records = mayBeReader
+      ? this.#offsets.removeFinished(groupId, fetched, this.#context.image(), byId)
+      : []
     if (records.length > 0) await this.#context.write(records)
     await this.#context.read()
     return { groupId, topics: fetched, errorCode: errorCode('NONE') }

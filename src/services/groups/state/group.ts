@@ -41,8 +41,6 @@ export interface Group {
   ): ErrorName | null
   /** Returns the error that rejects an offset fetch, or null. For a non-member, `memberId` is null and the epoch is negative. */
   findFetchFault(member: { readonly memberId: string | null; readonly memberEpoch: number }): ErrorName | null
-  /** Whether a member may fetch offsets without naming itself, as all members of the classic protocol do. */
-  readonly hasClassicMembers: boolean
   /** Why the group cannot be deleted, such as NON_EMPTY_GROUP, or null. */
   findDeleteFault(): ErrorName | null
 

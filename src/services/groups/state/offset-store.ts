@@ -171,12 +171,17 @@ export class OffsetStore {
         if (metadata === (offset.metadata ?? '')) continue
         offset.metadata = metadata
         const key = { group, topic: findTopic(image, result, byId)!.name, partition: offset.partitionIndex }
-        const stored = this.#groups.get(group)!.get(key.topic)!.get(key.partition)!
-        // A record would supersede the offset of an open transaction.
-        if (!this.#pending.has(key))
-          records.push({ kind: 'OffsetCommit', key, value: { ...stored, metadata } })
+        records.push(this.withoutFinished(key)!)
       }
     return records
+  }
+
+  /** Returns the record that removes the list of finished records from an offset; null if it has none. */
+  withoutFinished(key: OffsetRecord['key']): OffsetRecord | null {
+    const stored = this.#groups.get(key.group)?.get(key.topic)?.get(key.partition)
+    const metadata = withoutFinished(stored?.metadata ?? '')
+    if (stored === undefined || metadata === stored.metadata) return null
+    return { kind: 'OffsetCommit', key, value: { ...stored, metadata } }
   }
 
   #apply(record: OffsetRecord): void {

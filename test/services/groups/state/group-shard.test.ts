@@ -28,7 +28,7 @@ describe('offsets', () => {
     [9, ''],
     [10, ';millrace.finished=x'],
   ])(
-    'G14: at level %i, list finished records until a member fetches them away',
+    'G14: at level %i, list finished records until a reader fetches them away',
     async (featureLevel, list) => {
       const world = new TestShard()
       world.image = imageWith({ orders: 1 }, [
@@ -42,8 +42,6 @@ describe('offsets', () => {
         const query = { groupId: 'g', memberId: null, memberEpoch: -1, topics }
         return (await world.settle(world.shard.offsetFetch(query, 9))).topics[0].partitions[0].metadata
       }
-      expect(await read(named)).toBe(list)
-      await world.joinClassic('g')
       expect([await read(null), await read(named)]).toEqual([list, ''])
       world.failOver()
       expect([await read(null), await world.offsets('g')]).toEqual(['', { 'orders-0': 7 }])

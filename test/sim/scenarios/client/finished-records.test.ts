@@ -3,6 +3,7 @@
  * record has a value of its own, so that a record that replaces another at its offset is noticed. `SEED` replays one, and `SEEDS` runs that many.
  */
 import { expect, it } from 'vitest'
+import { Admin } from '../../../../src/client/admin/admin.ts'
 import { Prng } from '../../../../src/env/sim/prng.ts'
 import { text } from '../../../../src/index.ts'
 import { backUp } from '../../../../src/transfer/backup/back-up.ts'
@@ -153,6 +154,31 @@ const EVENTS = {
     await play.serve()
     const offset = await play.rewind()
     await play.serve({ prepare: (consumer) => consumer.seek(PARTITION, offset) })
+  },
+  async 'a seek back, and a crash before the next commit'(play) {
+    await play.serve()
+    const offset = await play.world.position(play.cluster, 'g', 't')
+    const prepare = (consumer) => consumer.seek(PARTITION, offset)
+    const options = { commitIntervalMs: 60_000 }
+    await play.serve({ prepare, options, kills: true, concurrency: 2, isOver: (own) => own.length >= 4 })
+  },
+  async 'a monitor that removes the list of a running member'(play) {
+    const client = play.cluster.client('stuck')
+    const consumer = client.consumer({ group: 'g', topics: ['t'], key: text, value: text })
+    const handler = ({ key, value }, { signal }) =>
+      key === 'hot'
+        ? new Promise((resolve) => signal.addEventListener('abort', resolve))
+        : void play.handled.push(value)
+    const running = consumer.run(handler, { orderByKey: true })
+    await play.world.pass(12_000)
+    const request = { groups: [{ groupId: 'g', topics: [{ name: 't', partitionIndexes: [0] }] }] }
+    const coordinator = Admin.requestsOf(play.admin).readerOf('g')
+    const { groups } = await play.world.run(
+      coordinator.request('OffsetFetch', () => request, { versionMax: 9 }),
+    )
+    expect(groups[0].topics[0].partitions[0]).toMatchObject({ committedOffset: 0, metadata: '' })
+    await play.world.run(client.close().then(() => running))
+    return { repeatsMax: 0 }
   },
   async 'a reset to the committed offset'(play) {
     await play.serve()

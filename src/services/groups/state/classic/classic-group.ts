@@ -268,10 +268,6 @@ export class ClassicGroup implements Group {
     return this.#lifecycle.state === 'Dead' ? this.#lifecycle.closedWith : null
   }
 
-  get hasClassicMembers(): boolean {
-    return !this.isEmpty
-  }
-
   findDeleteFault(): ErrorName | null {
     const { state, closedWith } = this.#lifecycle
     if (state === 'Dead') return closedWith

@@ -223,10 +223,6 @@ export class ConsumerGroup implements Group {
     return findFetchFault(this.state, member.memberId, member.memberEpoch)
   }
 
-  get hasClassicMembers(): boolean {
-    return this.state.classicCount > 0
-  }
-
   findDeleteFault(): ErrorName | null {
     return this.isEmpty ? null : 'NON_EMPTY_GROUP'
   }
