@@ -32,9 +32,15 @@ export interface StoredCancellations {
   readonly isAuthorized: boolean
   /** The IDs of the last CancelJob requests that cancelled a job. */
   readonly requestIds: number[]
-  /** The unfinished jobs that have replaced others, each with the offset of the oldest of those. */
+  /**
+   * The unfinished jobs that have replaced others, each with the offset of the oldest of those. A write and an update hold only the
+   * changes, in which a negative `firstOffset` removes the entry.
+   */
   readonly replacements: { offset: number; firstOffset: number }[]
 }
+
+/** How many of a partition's newest replacements are kept. A snapshot has all of them, at 17 bytes each. */
+export const REPLACEMENTS_MAX = 1000
 
 export const NO_CANCELLATIONS: StoredCancellations = {
   unreported: new Uint8Array(),

@@ -19,6 +19,8 @@ const IN_FLIGHT_MAX = 16
  * ahead of it tells a link that has become slow from a broker that is busy.
  */
 const QUEUEING_FACTOR = 4
+/** A write that takes at most `factor` times the quickest has met no line, and admits `growth` further ones. */
+const IDLE = { factor: 1.25, growth: 3 }
 /** How long a read waits for the second connection before it stays on the first, in ms. */
 const MOVE_MS = 1000
 
@@ -113,7 +115,8 @@ export class CallLanes {
       const tookMs = this.#clock.monotonicMs() - startMs
       this.#quickestMs = Math.min(this.#quickestMs, tookMs)
       if (tookMs > QUEUEING_FACTOR * this.#quickestMs) this.#writesMax--
-      else if (this.#waiting.count > 0) this.#writesMax++
+      else if (this.#waiting.count > 0)
+        this.#writesMax += tookMs <= IDLE.factor * this.#quickestMs ? IDLE.growth : 1
       else if (this.#writesMax > IN_FLIGHT_MAX) this.#writesMax--
       return response
     } finally {

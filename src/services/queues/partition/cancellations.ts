@@ -17,7 +17,11 @@ import { OffsetRuns, type OffsetSpan } from '../../../queue-model/offset-runs.ts
 import type { Cancel } from '../../../env/index.ts'
 import type { ErrorName } from '../../../protocol/errors.ts'
 import { spanOf } from '../../../queue-model/record-ranges.ts'
-import { NO_CANCELLATIONS, type StoredCancellations } from '../../../queue-model/stored-types.ts'
+import {
+  NO_CANCELLATIONS,
+  REPLACEMENTS_MAX,
+  type StoredCancellations,
+} from '../../../queue-model/stored-types.ts'
 import type { DeadLetterPorts } from './dead-letters.ts'
 import { mayWriteOutcomes, writeOutcomes, type EndedJob, type OutcomeSource } from './outcome-writer.ts'
 
@@ -27,8 +31,6 @@ const UNREPORTED_BYTES_MAX = 32_768
 const PASS_COUNT_MAX = 5000
 /** How many request IDs are kept in memory and in the stored state, and for how long. A connection has one request in flight. */
 const REQUEST_IDS = { keptCount: 4096, storedCount: 128, keptMs: 120_000 }
-/** How many of the newest replacements are kept. Each write of the state has all of them, at 17 bytes each. */
-const REPLACEMENTS_MAX = 1000
 const RETRY_BACKOFF = { initialMs: 100, maxMs: 2000 }
 /** How long the removal of reported offsets waits for another write of the state, in ms. */
 const FORGET_AFTER_MS = 250
@@ -49,6 +51,8 @@ export class Cancellations {
   readonly #requestTimes: Map<number, number>
   /** By the offset of a replacement: that of the oldest job that it has replaced. Oldest entry first. */
   readonly #firstOffsets = new Map<number, number>()
+  /** The entries whose change is not stored yet, by offset. */
+  readonly #changes = new Map<number, StoredCancellations['replacements'][number]>()
   /** Whether a user who may write the outcomes has been seen since `#unreported` was last empty. */
   #isAuthorized: boolean
   #pass: Promise<boolean> | null = null
@@ -66,6 +70,7 @@ export class Cancellations {
     this.#unreported.set({ ...ALL, startOffset: owner.partition.log.logEndOffset }, false)
     for (const { offset, firstOffset } of stored.replacements)
       if (offset < owner.partition.log.logEndOffset) this.#firstOffsets.set(offset, firstOffset)
+      else this.#forgetReplacement(offset)
     this.#isAuthorized = stored.isAuthorized && this.#unreported.count > 0
     this.#requestTimes = new Map(stored.requestIds.map((id) => [id, nowMs]))
   }
@@ -77,10 +82,8 @@ export class Cancellations {
 
   toStored(): StoredCancellations {
     for (const offset of this.#firstOffsets.keys())
-      if (!this.#owner.isUnfinished(offset) && !this.#unreported.has(offset))
-        this.#firstOffsets.delete(offset)
-    if (this.#unreported.count + this.#requestTimes.size + this.#firstOffsets.size === 0)
-      return NO_CANCELLATIONS
+      if (!this.#owner.isUnfinished(offset) && !this.#unreported.has(offset)) this.#forgetReplacement(offset)
+    if (this.#unreported.count + this.#requestTimes.size + this.#changes.size === 0) return NO_CANCELLATIONS
     const startMs = this.#ports.clock.monotonicMs() - REQUEST_IDS.keptMs
     for (const [id, timeMs] of this.#requestTimes) {
       if (timeMs > startMs && this.#requestTimes.size <= REQUEST_IDS.keptCount) break
@@ -90,16 +93,31 @@ export class Cancellations {
       unreported: this.#unreported.pack(),
       isAuthorized: this.#isAuthorized,
       requestIds: [...this.#requestTimes.keys()].slice(-REQUEST_IDS.storedCount),
-      replacements: Array.from(this.#firstOffsets, ([offset, firstOffset]) => ({ offset, firstOffset })),
+      replacements: [...this.#changes.values()],
     }
+  }
+
+  /** Notes that a result of `toStored` is committed. */
+  confirm({ replacements }: StoredCancellations): void {
+    for (const one of replacements)
+      if (this.#changes.get(one.offset) === one) this.#changes.delete(one.offset)
   }
 
   /** Notes the oldest job that a committed job has replaced. Only the tokens of jobs from that one on may read its outcomes. */
   noteReplacement(offset: number, firstOffset: number): void {
     if (!this.#owner.config().storesOutcomes) return
     this.#firstOffsets.set(offset, firstOffset)
-    if (this.#firstOffsets.size > REPLACEMENTS_MAX)
-      this.#firstOffsets.delete(this.#firstOffsets.keys().next().value!)
+    this.#changes.set(offset, { offset, firstOffset })
+    if (this.#firstOffsets.size <= REPLACEMENTS_MAX) return
+    // The coordinator drops its oldest entries too.
+    const oldest = this.#firstOffsets.keys().next().value!
+    this.#firstOffsets.delete(oldest)
+    this.#changes.delete(oldest)
+  }
+
+  #forgetReplacement(offset: number): void {
+    this.#firstOffsets.delete(offset)
+    this.#changes.set(offset, { offset, firstOffset: -1 })
   }
 
   /** The oldest job that this job is known to have replaced, or else its own offset. */

@@ -899,6 +899,7 @@ export class SharePartition {
   async #send(changes: StateChanges, sequence: number): Promise<ErrorName> {
     const { groupId, partition, ownerId } = this.#options
     this.#sentMs = this.#ports.clock.monotonicMs()
+    const cancellations = this.#cancellations.toStored()
     const error = await this.#ports.links.writeState({
       groupId,
       topicId: partition.topicId,
@@ -915,10 +916,11 @@ export class SharePartition {
       },
       reachedLimit: (this.#reportedLimit = this.#findLimit()),
       attempts: this.#attempts.take(),
-      cancellations: this.#cancellations.toStored(),
+      cancellations,
       ...changes,
     })
     if (error !== 'NONE') return error
+    this.#cancellations.confirm(cancellations)
     if (this.#attempts.confirm()) void this.commit()
     const ended = changes.ranges.filter(
       ({ state }) => state === RecordState.FINISHED || state === RecordState.CANCELLED,

@@ -102,7 +102,7 @@ export class ShareStates {
     const { head } = state
     if (update.sequence > head.sequence) state.noteLimit(reachedLimit)
     const isChange =
-      update.ranges.length + update.spans.length > 0 ||
+      update.ranges.length + update.spans.length + update.cancellations.replacements.length > 0 ||
       update.nextOffset !== head.nextOffset ||
       update.keyOrder.blockedCount !== head.keyOrder.blockedCount ||
       !isSameBytes(update.cancellations.unreported, head.cancellations.unreported) ||

@@ -35,6 +35,7 @@ import {
 } from '../../../../queue-model/record-ranges.ts'
 import {
   NO_CANCELLATIONS,
+  REPLACEMENTS_MAX,
   NO_COUNTS,
   NOTHING_BLOCKED,
   type DelaySpan,
@@ -295,7 +296,7 @@ export class StoredState {
     // Copy the bytes, because they are a view of a request or of the log.
     const { unreported } = head.cancellations
     head.cancellations = {
-      ...head.cancellations,
+      ...(slot === SNAPSHOT_SLOT ? head.cancellations : this.#withReplacements(head.cancellations)),
       unreported: unreported.length > 0 ? new Uint8Array(unreported) : NO_MARKS,
     }
     this.#head = head
@@ -306,7 +307,11 @@ export class StoredState {
   /** Builds the records that store the changed ranges and the state's new header fields (`head`). */
   update(value: Omit<StateValue, 'marks' | 'retries'>): StateRecord[] {
     const isSmall =
-      this.#ranges.all.length + this.#ranges.marks.runCount + this.#spans.size + this.#ranges.retries.count <=
+      this.#ranges.all.length +
+        this.#ranges.marks.runCount +
+        this.#spans.size +
+        this.#ranges.retries.count +
+        this.#head.cancellations.replacements.length <=
       SMALL_RANGE_COUNT
     if (!isSmall && this.#lastSlot < this.#updatesMax() && value.ranges.length <= UPDATE_RANGES_MAX)
       return [this.#record(this.#lastSlot + 1, { ...value, marks: NO_MARKS, retries: NO_PARTS })]
@@ -314,7 +319,18 @@ export class StoredState {
     for (const range of value.ranges) updated.set(range)
     const { ranges, marks } = updated.toStored()
     const spans = [...applySpans(new Map(this.#spans), value.spans).values()]
-    return this.#snapshot(updated.retries, { ...value, ranges: withStorableReasons(ranges), spans, marks })
+    const cancellations = this.#withReplacements(value.cancellations)
+    const whole = { ...value, ranges: withStorableReasons(ranges), spans, marks, cancellations }
+    return this.#snapshot(updated.retries, whole)
+  }
+
+  /** Applies an update's changes to the stored replacements. */
+  #withReplacements(update: StateHead['cancellations']): StateHead['cancellations'] {
+    const { replacements } = this.#head.cancellations
+    if (update.replacements.length === 0) return { ...update, replacements }
+    const merged = new Map([...replacements, ...update.replacements].map((one) => [one.offset, one]))
+    const kept = [...merged.values()].filter(({ firstOffset }) => firstOffset >= 0)
+    return { ...update, replacements: kept.slice(-REPLACEMENTS_MAX) }
   }
 
   /**

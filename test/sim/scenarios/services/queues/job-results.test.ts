@@ -79,6 +79,31 @@ describe('after a change of leader, the outcome of a replacement', () => {
   )
 })
 
+it('stores each replacement once, and not with every later job', async () => {
+  const { world, cluster, run, leader, client, jobs, work, add } = await start()
+  const names = Array.from({ length: 300 }, (_, index) => `n${index}`)
+  const notBefore = world.nowMs() + 600_000
+  const addAll = () =>
+    Promise.all(names.map((name) => jobs.add('x', { name, notBefore, ifExists: 'replace' })))
+  const replaced = await run(addAll())
+  await run(addAll())
+  work()
+  const read = async (topic) =>
+    run(Array.fromAsync(client.consumer({ topics: [topic], untilEnd: true }), ({ value }) => value))
+  const storedBytes = async () =>
+    (await read(OFFSETS_TOPIC)).reduce((sum, value) => sum + (value?.length ?? 0), 0)
+  await run((await add('first')).result())
+  const startBytes = await storedBytes()
+  for (let count = 0; count < 100; count++) await run((await add('plain')).result())
+  expect(((await storedBytes()) - startBytes) / 100).toBeLessThan(1000)
+
+  for (const host of new Set([leader, cluster.leader(OFFSETS_TOPIC)]))
+    await cluster.restart(host, 'power cut')
+  await world.pass(700_000)
+  const outcomes = (await read('r-outcomes')).map(parseOutcome).filter(({ state }) => state === 'completed')
+  expect(replaced.filter((job) => !outcomes.some((outcome) => isOutcomeOf(job, outcome)))).toEqual([])
+})
+
 describe('a cancellation', () => {
   it.each([false, true])('J14: gets its outcome after an outage; new leader: %s', async (restarts) => {
     const { world, cluster, run, leader, outcomeLeader, jobs, work, add, later, follow } = await start()
