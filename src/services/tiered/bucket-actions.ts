@@ -37,9 +37,11 @@ export async function manageBucket(
   try {
     const refusal = keeper.findRefusal()
     if (refusal !== null) throw new Rejection(refusal.error, refusal.message)
+    // Watch outside the queue, so that other actions do not wait.
+    const hasRival = request.action === BucketAction.RELEASE && (await isRivalRunning(parts))
     const points = await (request.action === BucketAction.LIST
       ? list(parts)
-      : keeper.runExclusively(() => change(parts, request)))
+      : keeper.runExclusively(() => change(parts, request, hasRival)))
     return { ...SUCCESS, points }
   } catch (error) {
     if (error instanceof Rejection) return { ...outcomeOf(error.error, error.message), points: [] }
@@ -54,10 +56,12 @@ async function list(parts: ActionParts): Promise<Described> {
   return describe(parts, found, found.points)
 }
 
-async function change(parts: ActionParts, { action, pointId }: Request): Promise<Described> {
+async function change(
+  parts: ActionParts,
+  { action, pointId }: Request,
+  hasRival: boolean,
+): Promise<Described> {
   const { bucket, keeper } = parts
-  // Wait first, so that the checks below are current.
-  const hasRival = action === BucketAction.RELEASE && (await isRivalRunning(parts))
   const view = await bucket.check()
   const { standing } = bucket
   if (action === BucketAction.CLAIM && ['conflict', 'displaced', 'ahead', 'behind'].includes(standing)) {
@@ -71,7 +75,7 @@ async function change(parts: ActionParts, { action, pointId }: Request): Promise
   await keeper.bucketLease.checkSite(view)
   if (hasRival)
     throw invalid(
-      'Cannot release earlier generations: another cluster with a copy of the same disks is running, and needs their records. Stop it for good, or release nothing',
+      'Cannot release earlier generations: another cluster with a copy of the same disks is running, and needs their records. Stop it permanently, or release nothing',
     )
   const found = await keeper.sweeper.catalog.read()
   if (action === BucketAction.RELEASE) return release(parts, found)
@@ -80,12 +84,15 @@ async function change(parts: ActionParts, { action, pointId }: Request): Promise
   return setPin(parts, found, pointId, action === BucketAction.PIN)
 }
 
-/** Whether a cluster of an earlier generation still sends heartbeats. Their timestamps cannot tell, because clocks differ. */
+/**
+ * Whether a cluster of an earlier generation still sends heartbeats. Their timestamps cannot tell, because clocks differ. After an
+ * operator's claim, the other cluster may have yet to send its first.
+ */
 async function isRivalRunning({ bucket, clock }: ActionParts): Promise<boolean> {
   const heartbeat = await readHeartbeat(bucket.store, RIVAL_HEARTBEAT)
-  if (heartbeat === null) return false
+  if (heartbeat === null && ((await bucket.check()).owner?.chosenGeneration ?? 0) <= 0) return false
   await sleep(clock, silenceMsFor(heartbeat))
-  return (await readHeartbeat(bucket.store, RIVAL_HEARTBEAT))?.id !== heartbeat.id
+  return (await readHeartbeat(bucket.store, RIVAL_HEARTBEAT))?.id !== heartbeat?.id
 }
 
 async function setPin(parts: ActionParts, found: Points, id: string, isPinned: boolean): Promise<Described> {

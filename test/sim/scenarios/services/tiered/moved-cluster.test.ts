@@ -64,6 +64,21 @@ it.each(Object.keys(HEARTBEATS))(
   },
 )
 
+it('O9: releases nothing before a running original has seen the claim of its copy', async () => {
+  const { world } = await stoppedWorld('as it was left')
+  const { cluster } = world
+  await world.run(cluster.revive(cluster.host(1)))
+  await cluster.pass(10 * DELAY_MS)
+  const { node } = cluster.host(1)
+  const copy = await world.startOther('copy', node.disk.backUp())
+  await cluster.pass(10 * DELAY_MS)
+  node.pause()
+  await world.run(copy.admin.claimBucket())
+  await point(world, copy.admin)
+  cluster.simulation.schedule(DELAY_MS, 'resume', () => node.resume())
+  await expect(world.run(copy.admin.releaseBucketHistory())).rejects.toThrow('is running')
+})
+
 it('O9: releases nothing while the original runs, even after the copy has claimed the bucket', async () => {
   const { world } = await stoppedWorld('as it was left')
   const { cluster } = world
