@@ -141,6 +141,27 @@ it.each([[[]], [['mail']]])(
   },
 )
 
+it('needs no right on the empty topic of a removed priority', async () => {
+  await using broker = await startBroker({ secure: true })
+  await using owner = broker.client({ logger: silentLogger })
+  const admin = owner.admin()
+  await admin.setUser('app', { password: 'a password' })
+  await owner.jobs('mail', { priorities: ['high', 'normal'] }).add(1)
+  await admin.configureQueue('mail', { priorities: ['normal'] })
+  const allow = (resourceType) => ({
+    principal: 'User:app',
+    operation: 'ALL',
+    resourceType,
+    resourceName: 'mail',
+  })
+  await admin.createAcls([allow('GROUP'), allow('TOPIC')])
+  const sasl = { mechanism: 'SCRAM-SHA-256', username: 'app', password: 'a password' }
+  await using client = broker.client({ logger: silentLogger, sasl })
+
+  expect((await client.jobs('mail').counts()).waiting).toBe(1)
+  expect(await client.jobs('mail').list()).toHaveLength(1)
+})
+
 it('refuses to count a hidden topic, also on a broker of 0.8.0, which does not say that it hides one', async () => {
   await using broker = await startBroker({ secure: true })
   await using owner = broker.client({ logger: silentLogger })

@@ -2,6 +2,7 @@
 import { ZERO_UUID } from '../../../bytes/uuid.ts'
 import type { ResponseInputOf } from '../../../protocol/apis.ts'
 import { GROUP_OPERATIONS } from '../../../broker/handlers/authorized-operations.ts'
+import { priorityTopic } from '../../../queue-model/queue-topics.ts'
 import type { ShareApi } from './share-apis.ts'
 import { shareGroupFailures } from '../coordinator/share-group-requests.ts'
 import {
@@ -67,10 +68,14 @@ export const shareRules: Rules<ShareApi> = {
                   topicId: ZERO_UUID,
                 },
           )
+      // A queue keeps its position in the topic of a removed priority, which hides nothing while it has no jobs.
+      const isSpare = ({ topicName, partitions }: GroupOffsets['topics'][number]): boolean =>
+        topicName.startsWith(priorityTopic(group.groupId, '')) && partitions.every(({ lag }) => lag === 0)
+      const hidden = listingAll.has(group.groupId) ? group.topics.filter((one) => !topics.includes(one)) : []
       return {
         ...group,
         topics,
-        ...(topics.length < group.topics.length && { hasHiddenTopics: true }),
+        ...(!hidden.every(isSpare) && { hasHiddenTopics: true }),
         ...(emptyDeadLetterTopic !== '' &&
           access.allows('DESCRIBE_CONFIGS', 'GROUP', group.groupId) &&
           access.allows('DESCRIBE', 'TOPIC', emptyDeadLetterTopic) && { emptyDeadLetterTopic }),
