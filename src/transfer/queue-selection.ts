@@ -7,6 +7,7 @@ import { RESOURCE_TYPES } from '../client/admin/admin-answers.ts'
 import { BackupClient } from '../client/backup/backup-client.ts'
 import { readGroupPositions, type PositionQuery } from '../client/backup/read-group-positions.ts'
 import type { Client } from '../client/client.ts'
+import { redriveGroupOf } from '../client/admin/dead-letter-ranges.ts'
 import { findImpliedTopics } from '../metadata/implied-topics.ts'
 import { requestsOf } from './cluster-queries.ts'
 import { readGroupConfigs } from './described-configs.ts'
@@ -22,6 +23,8 @@ export interface ImpliedTopics {
   readonly hidden: readonly string[]
   /** The selected queues whose positions or settings this user may not describe. They may have more topics. */
   readonly hiddenQueues: readonly string[]
+  /** Reads which groups with the progress of the selected queues' redrives this user may not describe. */
+  readonly findHiddenRedrives: () => Promise<string[]>
   /** Reads, by listed dead-letter topic, the queues outside the selection that also write to it. */
   readonly findSharers: () => Promise<Map<string, string[]>>
 }
@@ -60,7 +63,9 @@ export async function readImpliedTopics(
     ...groups.map(({ groupId, offsets }) => [groupId, offsets] as const),
   ])
   const restricted = new Set(denied)
+  const consulted = new Set<string>()
   const configsOf = async (groupId: string): Promise<Record<string, string>> => {
+    consulted.add(groupId)
     const configs = await readGroupConfigs(client, groupId, options)
     if (configs !== null) return configs
     restricted.add(groupId)
@@ -90,7 +95,9 @@ export async function readImpliedTopics(
     return sharers
   }
   const hidden = await findDenied(client, 'TOPIC', unlisted, options)
-  return { listed, hidden, hiddenQueues: [...restricted].sort(), findSharers }
+  const redrives = [...consulted].filter((groupId) => !restricted.has(groupId)).map(redriveGroupOf)
+  const findHiddenRedrives = (): Promise<string[]> => findDenied(client, 'GROUP', redrives, options)
+  return { listed, hidden, hiddenQueues: [...restricted].sort(), findHiddenRedrives, findSharers }
 }
 
 /** Reads, by queue, which of these topics retain its jobs. Whatever copies a topic's configs reports a failure to read them. */

@@ -105,8 +105,11 @@ async function backUpOnce(
           leaderWaitMs: leaderWaitOf(options),
         })
   const implied = ofQueues?.listed ?? []
+  const hiddenRedrives = options.groups ? await ofQueues?.findHiddenRedrives() : []
   const hiddenParts = [
-    ...(ofQueues?.hiddenQueues.map((groupId) => `the group ${groupId}`) ?? []),
+    ...[...(ofQueues?.hiddenQueues ?? []), ...(hiddenRedrives ?? [])].map(
+      (groupId) => `the group ${groupId}`,
+    ),
     ...(ofQueues?.hidden.filter((name) => !isExcluded(name)) ?? []),
   ]
   for (const [name, queues] of (await ofQueues?.findSharers()) ?? [])

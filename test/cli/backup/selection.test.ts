@@ -81,6 +81,23 @@ describe("a queue's topic", () => {
       expect(await backUp(source, ...flags)).toMatchObject({ code: 0 })
   })
 
+  it('fails the backup if the progress of its redrives is hidden, unless no groups are wanted', async () => {
+    const source = await withQueue(OPEN_ACLS)
+    const deny = (name, resourceType) =>
+      acl(name, { resourceType, principal: 'User:*', operation: 'DESCRIBE', permission: 'DENY' })
+    await source.admin.createAcls([
+      acl('kafka-cluster', { resourceType: 'CLUSTER', principal: 'User:*', operation: 'ALL' }),
+      deny('kafka-cluster', 'CLUSTER'),
+      deny('mail.millrace-redrive', 'GROUP'),
+    ])
+    const { code, err } = await backUp(source, '-t', 'mail')
+    expect([code, err]).toEqual([
+      1,
+      expect.stringContaining('may not describe the group mail.millrace-redrive'),
+    ])
+    expect(await backUp(source, '-t', 'mail', '--no-groups')).toMatchObject({ code: 0 })
+  })
+
   it.each([
     ['mail', ['DESCRIBE', 'DESCRIBE_CONFIGS']],
     ['mail-priority-urgent', ['DESCRIBE', 'DESCRIBE_CONFIGS']],
