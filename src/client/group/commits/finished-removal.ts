@@ -40,7 +40,9 @@ export async function removeFinished(
       break
     } catch (error) {
       const isFinal = !(error instanceof ClientError && error.retriable)
-      if (isFinal && readable().length > 0) return ports.onFailed(error)
+      if (!isFinal || readable().length === 0) continue
+      ports.onFailed(error)
+      return
     }
   }
   for (const owned of listed) owned.removalCount--
