@@ -8,4 +8,21 @@ export const ACCEPTED_CHANGES: readonly AcceptedChange[] = [
     reason: 'a signal that calls shared made one timeout abort its neighbours',
     note: 'no longer aborts once the call has ended',
   },
+  {
+    measure: 'memoryBytes',
+    covers: (program) =>
+      program.kind === 'read' && program.reader === 'queue' && (program.handlerMs ?? 0) < 1,
+    reason: 'a queue that its worker creates now has the default prefetch',
+    note: 'Its quick workers prefetch up to 128 jobs',
+  },
+  {
+    measure: 'connections',
+    covers: (program) =>
+      program.kind === 'read' &&
+      program.reader !== 'queue' &&
+      (program.prefetchBytesMax ?? Infinity) <= 4 * 2 ** 20,
+    reason:
+      'one fetch reserved a small buffer whole, so the other partitions waited instead of using the second connection',
+    note: 'Allow two fetch connections to each broker',
+  },
 ]
