@@ -49,8 +49,8 @@ import { FetchResponses, type FetchConfig, type SentFetch } from './fetch-respon
  * connection for that fetch soon.
  */
 const FULL_BUFFER_WAIT_MS = 10
-/** The same while there is no room to read ahead. The application then has other records to process. */
-const NO_SPACE_WAIT_MS = 100
+/** The same while the broker's other connection is free, or there is no room to read ahead. */
+const OMITTING_WAIT_MS = 100
 
 /**
  * The number of fetch connections (lanes) per broker: one for regular fetches, and one for fetches that cannot wait
@@ -264,7 +264,7 @@ export class Fetcher {
       if (!partition.needsPromptFetch || !canBeFetched(partition) || partition.notBeforeMs > nowMs) continue
       const lanes = this.#lanesTo(sourceOf(this.#cluster, partition, nowMs))
       if (lanes === null || lanes.some((lane) => !this.#inFlight.has(lane))) continue
-      const isBrief = (lane: BrokerLink): boolean => this.#inFlight.get(lane)!.maxWaitMs <= NO_SPACE_WAIT_MS
+      const isBrief = (lane: BrokerLink): boolean => this.#inFlight.get(lane)!.maxWaitMs <= OMITTING_WAIT_MS
       if (this.#buffer.limitOf(partition) === 0 || (!partition.isBehind && lanes.some(isBrief))) continue
       this.#abandon(lanes.at(-1)!)
     }
@@ -339,8 +339,9 @@ export class Fetcher {
     const reservedBytes = borrows ? maxBytes : 0
     buffer.reserve(reservedBytes)
     let { maxWaitMs } = this.#config
+    const isLastLane = [...this.#inFlight.values()].some((other) => other.nodeId === nodeId)
     if (omitsSome || partitions.length < plan.partitions.length)
-      maxWaitMs = Math.min(maxWaitMs, hasSpace ? FULL_BUFFER_WAIT_MS : NO_SPACE_WAIT_MS)
+      maxWaitMs = Math.min(maxWaitMs, hasSpace && isLastLane ? FULL_BUFFER_WAIT_MS : OMITTING_WAIT_MS)
     if (partitions.some(needsTopicId)) maxWaitMs = Math.min(maxWaitMs, FULL_BUFFER_WAIT_MS)
     const requested = partitions.map((partition) => ({
       partition,

@@ -2,7 +2,8 @@
  * Whatever the other partitions hold, a readable partition's next records reach the application within a round of turns and a fetch,
  * within the memory limit, and without fetching much twice. Each seed draws a backlog beside a live topic, and a way to consume them.
  */
-import { expect, it } from 'vitest'
+import { expect, it, vi } from 'vitest'
+import { ReadyLink } from '../../../../src/client/cluster/broker-link.ts'
 import { AssignedPartition } from '../../../../src/client/consumer/assigned-partition.ts'
 import { FetchedChunk } from '../../../../src/client/consumer/fetched-chunk.ts'
 import { ScriptedLog } from '../../../client/scripted-log.ts'
@@ -153,6 +154,27 @@ it.each(range(LAST_SEED - FIRST_SEED + 1).map((index) => draw(FIRST_SEED + index
     check(backlogBytes, 'the fetched bytes').toBeLessThan((fits ? 1.1 : 2) * logBytes + droppedBytes)
   },
 )
+
+it('polls a quiet topic at most ten times a second beside a slow backlog', async () => {
+  await using scene = await startScene({ old: 1, live: 1 })
+  for (let count = 0; count < 8; count++)
+    await scene.send(
+      range(100).map(() => 'x'.repeat(VALUE_BYTES)),
+      0,
+      'old',
+    )
+  const options = { topics: ['old', 'live'], from: 'beginning', partitionBytesMax: 64 * KIB }
+  const consumer = scene.world.client('a').consumer(options)
+  void (async () => {
+    for await (const { topic } of consumer) if (topic === 'old') await scene.sleep(100)
+  })()
+  await scene.world.clock.advance(1000)
+  using requests = vi.spyOn(ReadyLink.prototype, 'request')
+  await scene.world.clock.advance(5000)
+  const count = requests.mock.calls.filter(([api]) => api === 'Fetch').length
+  expect(count).toBeGreaterThan(0)
+  expect(count).toBeLessThan(60)
+})
 
 it.each(['is paused at a bad record', 'has a deserializer that hangs'])(
   'gives a large batch its turn beside a backlog that %s',
