@@ -765,7 +765,7 @@ export class GroupConsumer<K = RecordBytes | null, V = RecordBytes | null> {
       isReadable: (owned: TopicPartitionState) => this.#isReadable(owned),
       onFailed: (error: unknown) => this.#failed(error),
     }
-    void removeFinished(ports, partitions)
+    removeFinished(ports, partitions)
   }
 
   /** Whether `#engine` still reads the partition: its revocation has not begun, and this group consumer is open. */

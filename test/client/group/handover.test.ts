@@ -283,6 +283,39 @@ describe('orderByKey', () => {
     },
   )
 
+  /** Starts a member whose first record in each topic hangs, and waits for its commit. */
+  async function listing(scene, topics) {
+    const member = scene.member({ topics, key: text })
+    const stop = new AbortController()
+    const handler = ({ key }, { signal }) => key === 'hot' && untilAborted(signal)
+    const running = member.run(handler, { orderByKey: true, signal: stop.signal })
+    const records = topics.flatMap((topic) => ['hot', 'a', 'a'].map((key) => ({ topic, key, value: key })))
+    await scene.world.run(scene.driver.producer().sendAll(records))
+    await scene.world.clock.advance(9_000)
+    return { member, stop: () => (stop.abort(), scene.world.run(running)) }
+  }
+
+  it("keeps a transaction's offset when a member with finished records closes", async () => {
+    await using scene = await startScene({ t: 1 })
+    const { member } = await listing(scene, ['t'])
+    const producer = scene.driver.producer({ transactionalId: 'x' })
+    const offsets = [{ ...PARTITION, offset: 3 }]
+    await scene.world.run(producer.transaction((own) => own.sendOffsets(member.groupMetadata(), offsets)))
+    await scene.world.run(member.close())
+    expect(await scene.committed()).toBe(3)
+  })
+
+  it('removes the finished records of one topic although another was deleted', async () => {
+    await using scene = await startScene({ t: 1, gone: 1 })
+    const { member, stop } = await listing(scene, ['t', 'gone'])
+    await stop()
+    await scene.world.run(scene.admin.deleteTopics(['gone']))
+    const topics = []
+    void member.run(({ topic }) => void topics.push(topic)).catch(() => undefined)
+    await scene.world.clock.advance(3_000)
+    expect(topics).toEqual(repeat('t', 3))
+  })
+
   it('commits without the finished records if the coordinator refuses their size', async () => {
     await using scene = await startScene({ t: 2 }, { settings: { 'offset.metadata.max.bytes': '100' } })
     for (const partition of [0, 1])

@@ -41,15 +41,12 @@ export class AutoCommit {
    */
   async commitProcessed(partitions: readonly TopicPartitionState[]): Promise<void> {
     let offsets: OwnedOffset[] = []
-    // Store the finished records again for the next owner, because a monitor's fetch may have removed them.
-    const isSent = (one: OwnedOffset): boolean =>
-      isUncommitted(one) || (one.owned.isRevoking && one.finished !== '')
     try {
       const { config, engine } = this.#ports
       if (!config.isAuto) await this.#ports.offsets.settled()
       offsets = (config.isAuto ? offsetsToCommit : requestsToComplete)(partitions, engine)
       if (config.isAuto)
-        await this.#ports.offsets.commit(offsets, { timeoutMs: config.handlerTimeoutMs }, isSent)
+        await this.#ports.offsets.commit(offsets, { timeoutMs: config.handlerTimeoutMs }, isUncommitted)
       else await this.#ports.offsets.complete(offsets)
       offsets = []
       await this.#ports.offsets.undoDelayed(partitions)

@@ -4,6 +4,7 @@
  * Invariant (G14): the partition delivers nothing until the coordinator has removed the list. The member could otherwise repeat an
  * older record of a key and crash, and the next owner would skip the newer ones.
  */
+import { groupBy } from '../../../base/group-by.ts'
 import { ClientError } from '../../client-error.ts'
 import type { Consumer } from '../../consumer/consumer.ts'
 import type { GroupOffsets } from './offsets.ts'
@@ -19,13 +20,16 @@ interface RemovalPorts {
   onFailed(error: unknown): void
 }
 
-/** Never rejects. */
-export async function removeFinished(
-  ports: RemovalPorts,
-  partitions: readonly TopicPartitionState[],
-): Promise<void> {
-  const { engine, offsets, signal } = ports
+export function removeFinished(ports: RemovalPorts, partitions: readonly TopicPartitionState[]): void {
+  if (!ports.offsets.mayStoreLists) return
   const listed = partitions.filter((owned) => owned.mayBeListed && ports.isReadable(owned))
+  // Each topic has its own request, because that of a deleted topic is retried.
+  for (const some of groupBy(listed, ({ topic }) => topic).values()) void remove(ports, some)
+}
+
+/** Never rejects. */
+async function remove(ports: RemovalPorts, listed: readonly TopicPartitionState[]): Promise<void> {
+  const { engine, offsets, signal } = ports
   const readable = (): TopicPartitionState[] => listed.filter((owned) => ports.isReadable(owned))
   for (const owned of listed) {
     owned.mayBeListed = false

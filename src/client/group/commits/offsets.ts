@@ -20,6 +20,7 @@ import { abortable, settledBy } from '../../abortable-waits.ts'
 import { brokerError, ClientError, type ErrorLocation } from '../../client-error.ts'
 import type { TopicPartition } from '../../cluster/topic-info.ts'
 import { isRetriable, type GroupCoordinator } from '../../cluster/group-coordinator.ts'
+import type { ReadyLink } from '../../cluster/broker-link.ts'
 import { UnansweredCommits, type SentOffset } from './unanswered-commits.ts'
 import { nameOf } from '../../cluster/leader-calls.ts'
 import type { Membership } from '../membership/membership.ts'
@@ -88,6 +89,8 @@ const UNDO_TIMEOUT_MS = 5_000
 type CommitTask = (send: (offsets: readonly SentOffset[]) => Promise<void>, limits: Limits) => Promise<void>
 
 export class GroupOffsets {
+  /** Whether the last coordinator can store lists of finished records. Those came with AlterQueue, and Kafka has neither. */
+  mayStoreLists = false
   readonly #coordinator: GroupCoordinator
   readonly #membership: Membership
   readonly #instanceId: string | null
@@ -294,6 +297,7 @@ export class GroupOffsets {
         'OffsetFetch',
         (ready) => {
           version = ready.version('OffsetFetch')
+          this.mayStoreLists = ready.serves('AlterQueue')
           return {
             ...(version >= GROUPS_SINCE_VERSION ? { groups: [{ ...request, ...member }] } : request),
             ...(waitsForTransactions && version >= STABLE_SINCE_VERSION ? { requireStable: true } : {}),
@@ -357,7 +361,8 @@ export class GroupOffsets {
         topics: topics.map(({ name, topicId, items }) => ({ name, topicId, partitions: items })),
       }
       let sent: readonly SentOffset[] = []
-      const bodyFor = (): typeof body => {
+      const bodyFor = (ready: ReadyLink): typeof body => {
+        this.mayStoreLists = ready.serves('AlterQueue')
         sent = present
         for (const { owned } of sent) owned.hasUnconfirmedCommit = true
         return body

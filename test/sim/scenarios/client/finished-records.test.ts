@@ -178,7 +178,6 @@ const EVENTS = {
     )
     expect(groups[0].topics[0].partitions[0]).toMatchObject({ committedOffset: 0, metadata: '' })
     await play.world.run(client.close().then(() => running))
-    return { repeatsMax: 0 }
   },
   async 'a reset to the committed offset'(play) {
     await play.serve()
