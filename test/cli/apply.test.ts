@@ -413,3 +413,15 @@ acls: [{ user: shop, topic: '*', operations: all }, { user: shop, cluster: true,
   })
   expect(await state()).toEqual(before)
 })
+
+it("prunes no retention of a dead-letter topic that an application's queue has chosen", async () => {
+  const file = 'topics:\n  - name: failed\n  - name: other\n'
+  await apply(file)
+  await admin.createQueue('mail', { deadLetterTopic: 'failed' })
+  expect(await apply(file, '--prune')).toMatchObject({ code: 0 })
+  await admin.alterConfigs([{ type: 'topic', name: 'other', set: { 'retention.ms': -1 } }])
+  expect(await apply(file, '--prune --shorten-retention')).toMatchObject({ code: 0 })
+  const topics = ['failed', 'other'].map((name) => ({ type: 'topic', name }))
+  const described = await admin.describeConfigs(topics, { keys: ['retention.ms'] })
+  expect(described.map(({ configs }) => configs[0].value)).toEqual(['-1', '604800000'])
+})

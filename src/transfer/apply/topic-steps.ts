@@ -302,6 +302,15 @@ async function planCreation(
   }
 }
 
+/** False if that cannot be read. The prune then needs `--shorten-retention`, as for any other topic. */
+async function holdsDeadLetters(client: Client, topic: string): Promise<boolean> {
+  const queues = await client
+    .admin()
+    .describeQueues(null)
+    .catch(() => [])
+  return queues.some(({ settings }) => settings.deadLetterTopic === topic)
+}
+
 async function planChanges(
   client: Client,
   declared: DeclaredTopic,
@@ -317,6 +326,10 @@ async function planChanges(
   const adoptedBy = wordsOf(entries.get(RETAINING_GROUPS)?.value ?? '')
   // Never prune the configs that `createQueue` sets, even if the queue was created by an application and is not in the file.
   const kept = [...(adoptedBy.length + queues.length > 0 ? QUEUE_TOPIC_CONFIGS : []), ...keptConfigs]
+  const retention = entries.get('retention.ms')
+  const endsRetention = prune && retention?.source === 'topic' && retention.value === '-1'
+  const isAsked = endsRetention && !kept.includes('retention.ms') && !declared.configs.has('retention.ms')
+  if (isAsked && (await holdsDeadLetters(client, name))) pushAll(kept, Object.keys(DEAD_LETTER_CONFIGS))
   const undeclared = [...entries.keys()].filter((key) => prune && !kept.includes(key))
   const wanted = new Map([
     ...undeclared.map((key) => [key, { path: declared.path, value: null }] as const),
