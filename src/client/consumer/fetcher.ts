@@ -52,11 +52,10 @@ const FULL_BUFFER_WAIT_MS = 10
 /** The same while the broker's other connection is free, or there is no room to read ahead. */
 const OMITTING_WAIT_MS = 100
 
-/**
- * The number of fetch connections (lanes) per broker: one for regular fetches, and one for fetches that cannot wait
- * behind a long poll.
- */
+/** The number of fetch connections (lanes) per broker: one for regular fetches, and one for those that cannot wait behind a long poll. */
 const LANE_COUNT = 2
+/** How long only the first lane is used after the second alone has failed, as under a limit on connections, in ms. */
+const ONE_LANE_MS = 30_000
 
 /**
  * The size limit of one fetch over all partitions, in bytes; the broker may exceed it by one batch. Larger responses do
@@ -97,6 +96,7 @@ export class Fetcher {
   readonly #buffer: PrefetchBuffer
   /** The brokers whose next fetch begins with the partitions that had caught up. */
   readonly #liveFirst = new Set<number>()
+  readonly #oneLaneUntilMs = new Map<number, number>()
   #isScheduled = false
   /** Schedules the next round of fetches when a backoff or the wait for buffer space ends. */
   readonly #alarm: Alarm
@@ -190,7 +190,7 @@ export class Fetcher {
       }
       let lanes: readonly BrokerLink[] | null = null
       if (this.#hasExpectedTopicId(partition)) {
-        lanes = lanesByNode.get(nodeId) ?? this.#lanesTo(nodeId)
+        lanes = lanesByNode.get(nodeId) ?? this.#lanesTo(nodeId, nowMs)
         lanesByNode.set(nodeId, lanes)
       }
       if (lanes === null) {
@@ -248,7 +248,7 @@ export class Fetcher {
     const isAlone = this.#partitions.every(
       (other) => other === partition || other.isStopped || sourceOf(this.#cluster, other, nowMs) !== nodeId,
     )
-    return isAlone && this.#lanesTo(nodeId)?.includes(link) === true ? offset : null
+    return isAlone && this.#lanesTo(nodeId, nowMs)?.includes(link) === true ? offset : null
   }
 
   /**
@@ -262,7 +262,7 @@ export class Fetcher {
   #freeLaneForPromptFetch(nowMs: number): void {
     for (const partition of this.#partitions) {
       if (!partition.needsPromptFetch || !canBeFetched(partition) || partition.notBeforeMs > nowMs) continue
-      const lanes = this.#lanesTo(sourceOf(this.#cluster, partition, nowMs))
+      const lanes = this.#lanesTo(sourceOf(this.#cluster, partition, nowMs), nowMs)
       if (lanes === null || lanes.some((lane) => !this.#inFlight.has(lane))) continue
       const isBrief = (lane: BrokerLink): boolean => this.#inFlight.get(lane)!.maxWaitMs <= OMITTING_WAIT_MS
       if (this.#buffer.limitOf(partition) === 0 || (!partition.isBehind && lanes.some(isBrief))) continue
@@ -308,9 +308,10 @@ export class Fetcher {
     return !hasAssignedTopicId || this.#cluster.findTopic(topic)?.topicId === topicId
   }
 
-  /** The fetch links (lanes) to a broker; null if the metadata lists no broker with that ID. */
-  #lanesTo(nodeId: number): readonly BrokerLink[] | null {
-    const lanes = this.#purposes.map((purpose) => this.#cluster.findLink(nodeId, purpose))
+  /** The usable fetch links (lanes) to a broker; null if the metadata lists no broker with that ID. */
+  #lanesTo(nodeId: number, nowMs: number): readonly BrokerLink[] | null {
+    const count = nowMs < (this.#oneLaneUntilMs.get(nodeId) ?? 0) ? 1 : LANE_COUNT
+    const lanes = this.#purposes.slice(0, count).map((purpose) => this.#cluster.findLink(nodeId, purpose))
     return lanes.every((lane) => lane !== null) ? lanes : null
   }
 
@@ -339,7 +340,9 @@ export class Fetcher {
     const reservedBytes = borrows ? maxBytes : 0
     buffer.reserve(reservedBytes)
     let { maxWaitMs } = this.#config
-    const isLastLane = [...this.#inFlight.values()].some((other) => other.nodeId === nodeId)
+    const isLastLane = this.#lanesTo(nodeId, nowMs)!.every(
+      (lane) => lane === link || this.#inFlight.has(lane),
+    )
     if (omitsSome || partitions.length < plan.partitions.length)
       maxWaitMs = Math.min(maxWaitMs, hasSpace && isLastLane ? FULL_BUFFER_WAIT_MS : OMITTING_WAIT_MS)
     if (partitions.some(needsTopicId)) maxWaitMs = Math.min(maxWaitMs, FULL_BUFFER_WAIT_MS)
@@ -371,9 +374,11 @@ export class Fetcher {
   #send(link: BrokerLink, fetch: InFlightFetch): void {
     const sentMs = this.#cluster.ports.clock.wallTimeMs()
     const failed = (error: Error): void => {
+      const nowMs = this.#cluster.ports.clock.monotonicMs()
+      const [first = link] = this.#lanesTo(fetch.nodeId, nowMs) ?? []
+      if (first !== link && first.ready !== null) this.#oneLaneUntilMs.set(fetch.nodeId, nowMs + ONE_LANE_MS)
       if (fetch.guessedOffset === null) this.responses.requestFailed(fetch.requested, error)
-      // Ignore the failure of a pipelined fetch, whose offset was guessed. An ordinary fetch follows, and reports the error if it
-      // persists.
+      // Ignore the failure of a guess. An ordinary fetch follows, and reports the error if it persists.
       else fetch.requested[0]!.partition.guess.forget()
     }
     const { ready } = link

@@ -3,6 +3,8 @@
  * within the memory limit, and without fetching much twice. Each seed draws a backlog beside a live topic, and a way to consume them.
  */
 import { expect, it, vi } from 'vitest'
+import { Admin } from '../../../../src/client/admin/admin.ts'
+import { ClientError } from '../../../../src/client/client-error.ts'
 import { ReadyLink } from '../../../../src/client/cluster/broker-link.ts'
 import { AssignedPartition } from '../../../../src/client/consumer/assigned-partition.ts'
 import { FetchedChunk } from '../../../../src/client/consumer/fetched-chunk.ts'
@@ -175,6 +177,43 @@ it('polls a quiet topic at most ten times a second beside a slow backlog', async
   expect(count).toBeGreaterThan(0)
   expect(count).toBeLessThan(60)
 })
+
+it.each([100 * KIB, 32 * KIB * KIB])(
+  'reads a backlog beside a quiet topic although the second connection is refused, with a buffer of %i bytes',
+  async (prefetchBytesMax) => {
+    await using scene = await startScene({ old: 1, live: 1 })
+    for (let count = 0; count < 20; count++)
+      await scene.send(
+        range(100).map(() => 'x'.repeat(VALUE_BYTES)),
+        0,
+        'old',
+      )
+    const client = scene.world.client('a')
+    const { cluster } = Admin.requestsOf(client.admin())
+    const { findLink } = cluster
+    vi.spyOn(cluster, 'findLink').mockImplementation((nodeId, purpose) => {
+      const link = findLink.call(cluster, nodeId, purpose)
+      const refusal = new ClientError('CLIENT_DISCONNECTED', 'connection refused', { retriable: true })
+      if (purpose.endsWith('.1')) link.unthrottled = () => Promise.reject(refusal)
+      return link
+    })
+    const options = {
+      topics: ['old', 'live'],
+      from: 'beginning',
+      prefetchBytesMax,
+      partitionBytesMax: 64 * KIB,
+    }
+    let count = 0
+    void (async () => {
+      for await (const { records } of client.consumer(options).batches()) {
+        count += records.length
+        await scene.sleep(50)
+      }
+    })()
+    await scene.world.clock.advance(6000)
+    expect(count).toBe(2000)
+  },
+)
 
 it.each(['is paused at a bad record', 'has a deserializer that hangs'])(
   'gives a large batch its turn beside a backlog that %s',
