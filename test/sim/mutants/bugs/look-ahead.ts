@@ -182,6 +182,16 @@ export const LOOK_AHEAD_BUGS: readonly PlantedBug[] = [
     catcher: { test: SKIPS },
   },
   {
+    id: 'seek-leaves-the-stored-list',
+    file: 'src/client/group/group-consumer.ts',
+    find: 'this.#removeFinished([owned])',
+    replace: '',
+    what: 'after a seek and a crash, the next owner skips the newer records of a key whose older one was repeated',
+    breaks: ['G14'],
+    scenarios: [],
+    catcher: { test: SKIPS },
+  },
+  {
     id: 'plain-run-keeps-finished-records',
     file: 'src/client/group/commits/progress.ts',
     find: 'owned.finished = null',
