@@ -54,7 +54,7 @@ const OMITTING_WAIT_MS = 100
 
 /** The number of fetch connections (lanes) per broker: one for regular fetches, and one for those that cannot wait behind a long poll. */
 const LANE_COUNT = 2
-/** How long only the first lane is used after the second alone has failed, as under a limit on connections, in ms. */
+/** How long only one lane is used after the other alone has failed, as under a limit on connections, in ms. */
 const ONE_LANE_MS = 30_000
 
 /**
@@ -96,7 +96,7 @@ export class Fetcher {
   readonly #buffer: PrefetchBuffer
   /** The brokers whose next fetch begins with the partitions that had caught up. */
   readonly #liveFirst = new Set<number>()
-  readonly #oneLaneUntilMs = new Map<number, number>()
+  readonly #soleLanes = new Map<number, { purpose: Purpose; untilMs: number }>()
   #isScheduled = false
   /** Schedules the next round of fetches when a backoff or the wait for buffer space ends. */
   readonly #alarm: Alarm
@@ -310,8 +310,9 @@ export class Fetcher {
 
   /** The usable fetch links (lanes) to a broker; null if the metadata lists no broker with that ID. */
   #lanesTo(nodeId: number, nowMs: number): readonly BrokerLink[] | null {
-    const count = nowMs < (this.#oneLaneUntilMs.get(nodeId) ?? 0) ? 1 : LANE_COUNT
-    const lanes = this.#purposes.slice(0, count).map((purpose) => this.#cluster.findLink(nodeId, purpose))
+    const sole = this.#soleLanes.get(nodeId)
+    const purposes = sole !== undefined && nowMs < sole.untilMs ? [sole.purpose] : this.#purposes
+    const lanes = purposes.map((purpose) => this.#cluster.findLink(nodeId, purpose))
     return lanes.every((lane) => lane !== null) ? lanes : null
   }
 
@@ -374,9 +375,10 @@ export class Fetcher {
   #send(link: BrokerLink, fetch: InFlightFetch): void {
     const sentMs = this.#cluster.ports.clock.wallTimeMs()
     const failed = (error: Error): void => {
-      const nowMs = this.#cluster.ports.clock.monotonicMs()
-      const [first = link] = this.#lanesTo(fetch.nodeId, nowMs) ?? []
-      if (first !== link && first.ready !== null) this.#oneLaneUntilMs.set(fetch.nodeId, nowMs + ONE_LANE_MS)
+      const untilMs = this.#cluster.ports.clock.monotonicMs() + ONE_LANE_MS
+      const lanes = this.#purposes.map((purpose) => this.#cluster.findLink(fetch.nodeId, purpose))
+      const purpose = this.#purposes[lanes.findIndex((lane) => lane !== link && Boolean(lane?.ready))]
+      if (purpose !== undefined) this.#soleLanes.set(fetch.nodeId, { purpose, untilMs })
       if (fetch.guessedOffset === null) this.responses.requestFailed(fetch.requested, error)
       // Ignore the failure of a guess. An ordinary fetch follows, and reports the error if it persists.
       else fetch.requested[0]!.partition.guess.forget()

@@ -178,9 +178,9 @@ it('polls a quiet topic at most ten times a second beside a slow backlog', async
   expect(count).toBeLessThan(60)
 })
 
-it.each([100 * KIB, 32 * KIB * KIB])(
-  'reads a backlog beside a quiet topic although the second connection is refused, with a buffer of %i bytes',
-  async (prefetchBytesMax) => {
+it.each([0, 1].flatMap((lane) => [100 * KIB, 32 * KIB * KIB].map((bytes) => [lane, bytes])))(
+  'reads a backlog beside a quiet topic although connection %i is refused, with a buffer of %i bytes',
+  async (lane, prefetchBytesMax) => {
     await using scene = await startScene({ old: 1, live: 1 })
     for (let count = 0; count < 20; count++)
       await scene.send(
@@ -194,7 +194,8 @@ it.each([100 * KIB, 32 * KIB * KIB])(
     vi.spyOn(cluster, 'findLink').mockImplementation((nodeId, purpose) => {
       const link = findLink.call(cluster, nodeId, purpose)
       const refusal = new ClientError('CLIENT_DISCONNECTED', 'connection refused', { retriable: true })
-      if (purpose.endsWith('.1')) link.unthrottled = () => Promise.reject(refusal)
+      if (purpose.endsWith(`.${lane}`))
+        link.unthrottled = () => scene.sleep(200).then(() => Promise.reject(refusal))
       return link
     })
     const options = {
