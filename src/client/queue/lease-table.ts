@@ -162,15 +162,15 @@ export class LeaseTable {
   /**
    * Applies a successful response: extends renewed locks and settles acknowledged leases.
    *
-   * An acknowledged lease counts as lost if its lock has expired by now. After the expiry, another worker may have
-   * acquired and completed the record. The broker then reports success without applying this worker's acknowledgement.
+   * A lease counts as lost if its lock has expired by now. The response may have waited out a stall of this process, and
+   * the job may have ended otherwise meanwhile. The broker then reports success without applying an acknowledgement.
    */
   confirm({ partition, entries }: Acknowledgements, times: LockTimes, nowMs: number): void {
     this.unknown.end(partition)
     const overdue: RecordLease[] = []
     for (const { lease, type } of entries) {
-      if (type === 'renew') Object.assign(lease, times, { mustSendAlone: false })
-      else if (lease.expiresAtMs <= nowMs) overdue.push(lease)
+      if (lease.expiresAtMs <= nowMs) overdue.push(lease)
+      else if (type === 'renew') Object.assign(lease, times, { mustSendAlone: false })
       // A job at its own delivery limit has the same outcome as one at the queue's.
       else this.#settle(lease, lease.attemptUse === 'last' ? 'released' : OUTCOMES[type])
     }

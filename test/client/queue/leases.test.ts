@@ -57,6 +57,12 @@ describe('LeaseTable', () => {
     expect(outcomes).toEqual(['0 unconfirmed'])
   })
 
+  it('revives no lease by a renewal whose response is read after a stall', () => {
+    const { table, leases, outcomes, due } = acquire([0])
+    table.confirm(due(10), { renewAtMs: 20, expiresAtMs: 100 }, 70)
+    expect([outcomes, leases[0].signal.aborted]).toEqual([['0 unconfirmed'], true])
+  })
+
   it('sends the verdict of a handler that finished during a renewal', () => {
     const { table, leases, outcomes, due } = acquire([0])
     const renewal = due(10)
