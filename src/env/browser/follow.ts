@@ -22,7 +22,7 @@ export interface StreamRecord {
 
 /** A gap: the stream was at offset `from`, and continues at `to`. A deleted topic has neither, and no partition. */
 export interface StreamReset {
-  /** `records-deleted`, `log-truncated`, `topic-deleted`, `scan-limit` or `record-too-large`. */
+  /** `records-deleted`, `compacted`, `log-truncated`, `topic-deleted`, `scan-limit` or `record-too-large`. */
   readonly reason: string
   readonly topic: string
   readonly partition?: number

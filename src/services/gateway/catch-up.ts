@@ -15,6 +15,11 @@ import { POLL_MS, type FeedPorts, type PartitionFeed } from './partition-feed.ts
 import { ScanLimit } from './scan-limit.ts'
 import { SharedReads } from './shared-reads.ts'
 
+/**
+ * Where a stream's position is from. That of a `lookup` needs no check for truncation, and that of an `event-id` can be of any age.
+ */
+export type PositionOrigin = 'lookup' | 'event-id' | 'feed'
+
 export class CatchUp {
   readonly reads: SharedReads
   readonly #ports: FeedPorts
@@ -30,12 +35,10 @@ export class CatchUp {
    * Sends the client the records between the stream's position and the feed's position, and then marks the
    * stream as live in the feed's partition. The stream and the feed can change during a wait, so each
    * iteration reads their state again.
-   *
-   * @param isFresh - True if the stream's position was just looked up in the log, and so needs no check for
-   *   truncation.
    */
-  async run(stream: EventStream, feed: PartitionFeed, isFresh: boolean): Promise<void> {
+  async run(stream: EventStream, feed: PartitionFeed, origin: PositionOrigin): Promise<void> {
     const { clock, eventWriter } = this.#ports
+    const isFresh = origin === 'lookup'
     const limit = new ScanLimit(this.#scanBytesMax)
     let isVerified = isFresh
     let readAtMs = isFresh ? clock.monotonicMs() : -Infinity
@@ -47,7 +50,7 @@ export class CatchUp {
     // Start in a later microtask, so that the feed can finish publishing its current chunk of records. A stream that cannot
     // accept more data can fall behind at the start of that chunk, before the feed has advanced its own position. The two
     // positions are equal at that moment. The loop would wrongly mark the stream as live, and the client would miss the chunk.
-    await Promise.resolve()
+    await (origin === 'event-id' ? this.#announceCompaction(stream, feed) : Promise.resolve())
     while (!stream.isEnded && !feed.isClosed) {
       const nowMs = clock.monotonicMs()
       const position = stream.positionIn(feed)
@@ -79,6 +82,20 @@ export class CatchUp {
       }
     }
     stream.goLive(feed)
+  }
+
+  /** Sends a `reset` event if the client has been away for so long that a tombstone after its position may be gone. */
+  async #announceCompaction(stream: EventStream, feed: PartitionFeed): Promise<void> {
+    const { clock, source } = this.#ports
+    const deadlineMs = clock.monotonicMs() + UNREADABLE_MS
+    while (!stream.isEnded && !feed.isClosed) {
+      const horizon = await source.findTombstoneHorizon(feed.topicPartition)
+      const to = stream.positionIn(feed)
+      if (horizon !== null && to.offset < horizon) stream.skipGap(feed, { reason: 'compacted', to })
+      if (horizon !== null) return
+      if (clock.monotonicMs() > deadlineMs) stream.endUnreadable(feed)
+      else await sleep(clock, RETRY_MS)
+    }
   }
 
   /**

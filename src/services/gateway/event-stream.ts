@@ -19,7 +19,7 @@ import { joinBytes } from '../../bytes/join-bytes.ts'
 import type { HttpSink, HttpSource } from '../../env/network.ts'
 
 import type { Caller } from './broker-access.ts'
-import type { CatchUp } from './catch-up.ts'
+import type { CatchUp, PositionOrigin } from './catch-up.ts'
 import { formatPosition, idPrefix, type Position } from './event-id.ts'
 import { hashOfKey } from './key-index.ts'
 import type { Gap } from './log-source.ts'
@@ -200,11 +200,11 @@ export class EventStream implements HttpSource {
   }
 
   /** Gives the stream its own position in the feed's partition, and starts the loop that catches up. */
-  fallBehind(feed: PartitionFeed, position: Position, isFresh = false): void {
+  fallBehind(feed: PartitionFeed, position: Position, origin: PositionOrigin = 'feed'): void {
     if (this.#behind?.has(feed) === true) return
     this.#behind ??= new Map()
     this.#behind.set(feed, position)
-    this.#ports.catchUp.run(this, feed, isFresh).catch(this.#ports.onDefect)
+    this.#ports.catchUp.run(this, feed, origin).catch(this.#ports.onDefect)
   }
 
   /**

@@ -226,11 +226,8 @@ export class EventStreams {
       }
       for (const feed of topic.partitions) {
         const position = isContinued ? positions[feed.topicPartition.partition] : undefined
-        stream.fallBehind(
-          feed,
-          position ?? FIRST_POSITION,
-          position !== undefined && typeof from === 'number',
-        )
+        if (position === undefined) stream.fallBehind(feed, FIRST_POSITION)
+        else stream.fallBehind(feed, position, typeof from === 'number' ? 'lookup' : 'event-id')
       }
     }
     stream.notify('ready', {})

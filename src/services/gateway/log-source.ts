@@ -39,7 +39,7 @@ const STALE_CONTROLLER_MS = 5000
 
 /** Offsets that a stream cannot deliver. The stream continues at `to`. */
 export interface Gap {
-  readonly reason: 'records-deleted' | 'log-truncated' | 'scan-limit'
+  readonly reason: 'records-deleted' | 'log-truncated' | 'scan-limit' | 'compacted'
   readonly to: Position
 }
 
@@ -110,13 +110,29 @@ export class LogSource {
    * if a leader does not respond.
    */
   locate(topic: TopicImage, timestamp: number): Promise<Position[] | null> {
-    const indexes = [...topic.partitions.keys()]
-    return this.#lookups.run(`${topic.id} ${indexes.length} ${timestamp}`, async () => {
+    return this.#locate(topic.id, [...topic.partitions.keys()], timestamp)
+  }
+
+  /**
+   * The offset below which compaction may have removed tombstones: that of the first record within `delete.retention.ms`. It is 0
+   * unless the topic is compacted. Returns null if the leader does not respond.
+   */
+  async findTombstoneHorizon({ topic, topicId, partition }: TopicIdPartition): Promise<number | null> {
+    const { clock, partitions } = this.#broker.services
+    const { cleanupPolicy, deleteRetentionMs } = partitions.topicConfig(topic)
+    // Round to a second, so that a crowd of pages shares its lookups.
+    const timestamp = Math.ceil((clock.wallTimeMs() - deleteRetentionMs) / 1000) * 1000
+    if (!cleanupPolicy.includes('compact') || timestamp <= 0) return 0
+    return (await this.#locate(topicId, [partition], timestamp))?.[0]!.offset ?? null
+  }
+
+  #locate(topicId: string, indexes: readonly number[], timestamp: number): Promise<Position[] | null> {
+    return this.#lookups.run(`${topicId} ${indexes[0]} ${indexes.length} ${timestamp}`, async () => {
       // A partition with no record at or after the timestamp starts at its end offset. The end offsets are
       // looked up first, so that a record that is written between the two lookups is not skipped.
-      const ends = timestamp < 0 ? [] : await this.listOffsets(topic.id, indexes, LATEST)
-      const found = ends && (await this.listOffsets(topic.id, indexes, timestamp))
-      return found?.map((position, index) => (position.offset < 0 ? ends![index]! : position)) ?? null
+      const ends = timestamp < 0 ? [] : await this.listOffsets(topicId, indexes, LATEST)
+      const found = ends && (await this.listOffsets(topicId, indexes, timestamp))
+      return found && indexes.map((index) => (found[index]!.offset < 0 ? ends! : found)[index]!)
     })
   }
 

@@ -226,6 +226,26 @@ it('HG2: deleted records are announced, unless a keep-alive has passed them', as
   expect([away.values, quiet.of('reset')]).toEqual([['2'], []])
 })
 
+it.each([
+  ['compact', 30_000, 1],
+  ['compact', 3000, 0],
+  ['delete', 30_000, 0],
+])('HG2: a tombstone that may be gone is announced (%s, away for %i ms)', async (policy, awayMs, count) => {
+  const configs = { 'cleanup.policy': policy, 'delete.retention.ms': '10000' }
+  const { cluster, open, send, settle } = await start({}, { configs })
+  const away = await open('topic=a')
+  await send(['1'], { key: 'k' })
+  const quiet = await open('topic=a&key=quiet')
+  await settle(500, away)
+  away.disconnect()
+  await send([null], { key: 'k' })
+  await settle(awayMs, quiet)
+  await settle(1000, away.connect(cluster.host(2)), quiet.connect(cluster.host(2)))
+  const reset = { reason: 'compacted', topic: 'a', partition: 0, from: 1, to: 1 }
+  expect([away.of('reset'), away.values]).toEqual([Array(count).fill(reset), ['1', null]])
+  expect([quiet.of('reset'), (await open('topic=a&from=beginning')).of('reset')]).toEqual([[], []])
+})
+
 it('HG2: a recreated topic is announced, and read from its start', async () => {
   const { cluster, admin, open, send, settle } = await start()
   const pages = [await open('topic=a'), await open('topic=a')]
