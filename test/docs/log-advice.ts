@@ -60,7 +60,7 @@ export const ADVICE: Readonly<Record<string, string>> = {
   'client.dead_letters_dropped': 'Nothing is needed if failed jobs may be lost.',
 
   'apply.priority_not_extended': 'Remove the cause that the error names, and apply the file again.',
-  'client.delay_ignored': 'The job runs now instead of at its due time.',
+  'client.delay_ignored': 'The job [runs now or becomes a dead letter](queue-behaviour.md#delays).',
   'client.drain_timeout':
     'Make the handlers honour their signal, or [raise `drainTimeoutMs`](../applications/services.md#stop-in-time).',
   'client.outcome_unstored':

@@ -9,6 +9,7 @@
  */
 import { maxOf } from '../../base/arrays.ts'
 import { decodeUtf8 } from '../../bytes/utf8.ts'
+import { isBadNotBefore } from '../../records/not-before.ts'
 import { isOffsetCondition } from '../../records/append-conditions.ts'
 import {
   checksumOf,
@@ -153,7 +154,7 @@ export async function redriveDeadLetters(
       key,
       value,
       headers: [...headers, ...mark]
-        .filter((header) => !isOffsetCondition(header.key))
+        .filter((header) => !isOffsetCondition(header.key) && !isBadNotBefore(header))
         .concat(topic === undefined ? [redriveMark(groupId, origin.topic, { key, value })] : [])
         .map((header) => [header.key, header.value] as const),
     }

@@ -133,6 +133,8 @@ export type ReportedSettings = Partial<
 > & {
   /** Whether the queue has `orderByKey` or `keyConcurrency`. */
   readonly limitsKeys?: boolean
+  /** Whether a job whose not-before header is no time becomes a dead letter. */
+  readonly needsDueTimes?: boolean
 }
 
 /** How a worker creates its queue again. */

@@ -143,8 +143,9 @@ export class QueueWorker<K, V> {
         config.rules.onSettings(settings)
       },
       onFetched: (partition, leases, times, brokerTimeMs) => {
-        for (const { record } of leases) if (record !== null) this.#earlyJobs.check(record, brokerTimeMs)
         if (leases.length > 0) this.#acquired(partition, leases, times)
+        const needsDueTimes = this.#pool.settings.needsDueTimes === true
+        for (const lease of leases) this.#earlyJobs.check(lease, brokerTimeMs, needsDueTimes)
         if (this.#becameReady(partition)) onReady()
       },
       onStopped: (leases) => {

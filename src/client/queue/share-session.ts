@@ -812,6 +812,7 @@ function settingsOf(response: ResponseOf<'ShareFetch'>): ReportedSettings | null
   return {
     priorities: priorities === '' ? [] : priorities.split(','),
     outcomes: (features & FEATURE_BITS.storesOutcomes) !== 0,
+    needsDueTimes: (features & FEATURE_BITS.needsDueTimes) !== 0,
     // Brokers of 0.8.0 report neither.
     ...(response.deliveryLimit > 0 && {
       deliveryLimit: response.deliveryLimit,

@@ -56,6 +56,7 @@ export const BACKLOG_BITS = {
  * - `hasSettings`: the response has the queue's settings, among them the bit `storesOutcomes`.
  * - `limitsKeys`: the queue limits how many records of one key are locked at a time.
  * - `readsReceived`: the broker honours `listsReceived`.
+ * - `needsDueTimes`: the queue has delays and a dead-letter topic, so a worker rejects a job whose not-before header is no time.
  */
 export const FEATURE_BITS = {
   postpones: 1,
@@ -64,6 +65,7 @@ export const FEATURE_BITS = {
   storesOutcomes: 8,
   limitsKeys: 16,
   readsReceived: 32,
+  needsDueTimes: 64,
 } as const
 
 /** Special values of Millrace's `urgency` field, which is otherwise the index of a priority. */

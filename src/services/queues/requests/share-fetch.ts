@@ -126,6 +126,7 @@ export async function handleShareFetch(
       FEATURE_BITS.readsReceived |
       (yields(request, context) ? FEATURE_BITS.yields : 0) |
       (config.storesOutcomes ? FEATURE_BITS.storesOutcomes : 0) |
+      (config.honorsNotBefore && config.deadLetterTopic !== '' ? FEATURE_BITS.needsDueTimes : 0) |
       (config.ordersByKey || config.keyConcurrency > 0 ? FEATURE_BITS.limitsKeys : 0),
     priorities: priorities.length === 1 ? '' : priorities.join(),
     retryBackoffMs: config.retryBackoffMs,

@@ -255,6 +255,30 @@ describe('names', () => {
   })
 })
 
+describe.each(['2030-01-01T00:00:00Z', '1900000000', '60000', '1.9e12', ''])(
+  'a job that is due at %j',
+  (time) => {
+    const add = (world) =>
+      world.run(world.client.jobs('q').add('later', { headers: { 'millrace-not-before': time } }))
+
+    it('becomes a dead letter instead of running early, and runs after a redrive', async () => {
+      const world = await QueueWorld.start()
+      await add(world)
+      expect(await work(world)).toEqual([])
+      const jobs = world.client.jobs('q')
+      expect(JSON.stringify(await world.run(jobs.deadLetters()))).toContain('Cannot delay')
+      await world.run(jobs.redrive())
+      expect(await work(world)).toEqual(['later'])
+    })
+
+    it.each([{ delays: false }, { deadLetterTopic: '' }])('runs in a queue with %j', async (queue) => {
+      const world = await QueueWorld.start({ queue })
+      await add(world)
+      expect(await work(world)).toEqual(['later'])
+    })
+  },
+)
+
 it.each([true, false])(
   'a job that runs early is logged only if the queue ignores delays (delays: %s)',
   async (delays) => {
