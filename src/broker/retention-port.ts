@@ -30,7 +30,7 @@ export interface Hold {
 
 /** A service that needs some records for longer than `retention.ms`. */
 export interface HoldSource {
-  readonly appliesTo: (config: TopicConfig) => boolean
+  readonly appliesTo: (config: TopicConfig, topic: string) => boolean
   /**
    * Returns the offsets from which the service still needs the partition's records. Called on the leader when records have
    * expired. A service that cannot tell which records it needs returns offset 0.

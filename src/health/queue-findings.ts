@@ -28,7 +28,7 @@ export function findDeadLetterFailures(queues: readonly QueueDescription[]): Fin
         name: 'dead-letter-failure',
         message: `Queue ${groupId} keeps records that it cannot dead-letter: ${failing[0]!.deadLetterError!}`,
         advice:
-          'Create its dead-letter topic, allow its workers to write to it, or choose another with `millrace queue configure`. Create it with retention.ms=-1, or dead letters expire',
+          'Create its dead-letter topic, allow its workers to write to it, or choose another with `millrace queue configure`',
         partitions: failing.map(({ topic, partition }) => `${topic}-${partition}`),
       },
     ]

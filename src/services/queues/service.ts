@@ -16,6 +16,7 @@ import type { SharePosition } from '../groups/group-metrics.ts'
 import type { StoredState } from '../groups/state/share/stored-state.ts'
 import { OutcomeIndex } from './leader/outcome-index.ts'
 import { queueStateKinds, type QueueParts } from './parts.ts'
+import { deadLetterHolds } from './topics/dead-letter-holds.ts'
 import { QueueHolds } from './topics/queue-holds.ts'
 import { QueueChanges } from './setup/queue-changes.ts'
 import { shareApis } from './requests/share-apis.ts'
@@ -59,6 +60,7 @@ export const queueService: ServiceDefinition<
     const outcomes = new OutcomeIndex(env.clock, env.random)
     const queueKinds = queueStateKinds(node.config, shares)
     node.retention.holds.add(new QueueHolds(env.clock, node))
+    node.retention.holds.add(deadLetterHolds(node.image))
     const queueChanges = new QueueChanges(node)
     groups.deleteShareGroup = (shard, groupId) => queueChanges.deleteGroup(shard, groupId)
     const places = (): SharePosition[] =>

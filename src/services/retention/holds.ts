@@ -69,6 +69,6 @@ export class Holds implements HoldsPort {
 
   #sourcesOf(topic: string): HoldSource[] {
     const config = this.#partitions.topicConfig(topic)
-    return this.#sources.filter(({ appliesTo }) => appliesTo(config))
+    return this.#sources.filter(({ appliesTo }) => appliesTo(config, topic))
   }
 }

@@ -84,8 +84,8 @@ it('warns of a missing dead-letter topic', async () => {
     findings: [
       {
         name: 'dead-letter-failure',
-        message: expect.stringContaining('Create it with retention.ms=-1'),
-        advice: expect.stringContaining('retention.ms=-1'),
+        message: expect.stringContaining('it does not exist. Create it'),
+        advice: expect.stringContaining('Create its dead-letter topic'),
       },
     ],
   })

@@ -284,7 +284,7 @@ export class DeadLetters {
       setter === null ? null : authorizer.accessOf({ ...setter, clientId: null }, 'ShareAcknowledge')
     if (access?.check('READ', 'TOPIC', source) === false)
       return `the user who set it has no READ on topic ${source}. Grant that permission, or set it again as another user`
-    if (!image().topicsByName.has(topic)) return 'it does not exist. Create it with retention.ms=-1'
+    if (!image().topicsByName.has(topic)) return 'it does not exist. Create it'
     if (topic === this.#owner.partition.topic)
       return 'it is the topic that the records came from. Choose another'
     return null

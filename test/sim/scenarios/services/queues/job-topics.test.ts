@@ -272,6 +272,24 @@ describe.each([{ brokers: 1 }, { brokers: 2 }, { brokers: 3 }, { hasBucket: true
   },
 )
 
+it.each([false, true])(
+  "only a dead-letter topic's own retention deletes from it, also if it is created later (bucket: %s)",
+  async (hasBucket) => {
+    const settings = { 'log.retention.ms': 2000 }
+    const { world, cluster, admin, send, notes } = await start({ hasBucket, settings })
+    await world.run(admin.configureQueue('q', { deadLetterTopic: 'failed' }))
+    const names = ['failed', 'other']
+    await world.run(admin.createTopics(names.map((name) => ({ name, configs: hasBucket ? TIERED : {} }))))
+    for (const topic of names) for (let index = 0; index < 12; index++) await send({}, { topic })
+    const starts = () => names.map((name) => world.replica(cluster.leader(name), name).startOffset > 0)
+    await cluster.pass(20_000)
+    expect([starts(), await notes()]).toEqual([[false, true], [expect.stringContaining('in failed-0')]])
+    await world.run(admin.alterConfigs([{ type: 'topic', name: 'failed', set: SHORT }]))
+    await cluster.pass(20_000)
+    expect([starts(), await notes()]).toEqual([[true, true], []])
+  },
+)
+
 describe('retention without a position', () => {
   it('J2: deletes nothing while the coordinator is down', async () => {
     const { world, cluster, admin, fill, startOffset } = await start({
