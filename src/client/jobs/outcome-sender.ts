@@ -99,8 +99,16 @@ export class OutcomeSender {
     let waiting: { progress: unknown; readonly cancel: Cancel } | null = null
     let isClosed = false
     let identified: Promise<IdentifiedJob> | undefined
+    const identify = ({ state }: JobOutcome): Promise<IdentifiedJob> =>
+      (identified ??= this.#withFirstOffset(job)).catch((error: unknown) => {
+        identified = undefined
+        if (!(error instanceof ClientError)) throw error
+        // A result waits for the leader, as the job's acknowledgement will. The pages of the replaced jobs would never get it otherwise.
+        if (state === 'running' || !error.retriable || hasLostLock()) return job
+        throw new ClientError('CLIENT_TIMED_OUT', error.message, { cause: error })
+      })
     const send = async (report: JobOutcome): Promise<void> => {
-      const known = isReplacement(job.headers) ? await (identified ??= this.#withFirstOffset(job)) : job
+      const known = isReplacement(job.headers) ? await identify(report) : job
       if (!hasLostLock()) await this.#send(known, report)
     }
     const sendProgress = (progress: unknown): Promise<void> => {
@@ -176,14 +184,9 @@ export class OutcomeSender {
       options: { timeoutMs: LOOKUP_TIMEOUT_MS },
     }
     const query = { name: new TextEncoder().encode(job.name ?? ''), offset: NO_JOB }
-    try {
-      const [newest] = (await findJobs(lookup, this.#layout.groupId, job, [query])).found
-      const firstOffset = Math.max(newest!.firstOffset, newest!.provenOffset)
-      return newest!.offset >= job.offset && firstOffset <= job.offset ? { ...job, firstOffset } : job
-    } catch (error) {
-      if (error instanceof ClientError) return job
-      throw error
-    }
+    const [newest] = (await findJobs(lookup, this.#layout.groupId, job, [query])).found
+    const firstOffset = Math.max(newest!.firstOffset, newest!.provenOffset)
+    return newest!.offset >= job.offset && firstOffset <= job.offset ? { ...job, firstOffset } : job
   }
 
   #send(job: IdentifiedJob, report: JobOutcome): Promise<unknown> {

@@ -79,6 +79,22 @@ describe('after a change of leader, the outcome of a replacement', () => {
   )
 })
 
+it('the result of a replacement belongs to the replaced job, although the leader hangs when it ends', async () => {
+  const { world, run, leader, client, held, work, add, later } = await start()
+  const replaced = await add('first', later())
+  await add('held', REPLACE)
+  work()
+  await world.pass(3000)
+  leader.node.pause()
+  held.get('held').resolve('done')
+  await world.pass(5000)
+  leader.node.resume()
+  await world.pass(5000)
+  const consumer = client.consumer({ topics: ['r-outcomes'], untilEnd: true })
+  const outcomes = await run(Array.fromAsync(consumer, ({ value }) => parseOutcome(value)))
+  expect(outcomes.filter((outcome) => isOutcomeOf(replaced, outcome))).toMatchObject([{ result: 'done' }])
+})
+
 it('stores each replacement once, and not with every later job', async () => {
   const { world, cluster, run, leader, client, jobs, work, add } = await start()
   const names = Array.from({ length: 300 }, (_, index) => `n${index}`)
