@@ -114,7 +114,7 @@ async function start(context: Context, options: StartOptions): Promise<void> {
     )
   const secure =
     options.secure === true
-      ? await prepareSecureStart(await loadForWriting(options, context.environment))
+      ? await prepareSecureStart(await loadForWriting(withoutGateway(options), context.environment))
       : undefined
   const effective = { ...options, set: new Map([...(options.set ?? []), ...(secure?.set ?? [])]) }
   const probes = new Probes()
@@ -137,6 +137,12 @@ async function start(context: Context, options: StartOptions): Promise<void> {
   } finally {
     await server?.close()
   }
+}
+
+/** The options for reading the settings before `--secure` has added its logins, without which a gateway is refused. */
+function withoutGateway(options: StartOptions): StartOptions {
+  const set = new Map([...(options.set ?? []), ['http.gateway.enable', 'false']])
+  return { ...options, httpGateway: false, set }
 }
 
 /** The address that the first listener binds. */

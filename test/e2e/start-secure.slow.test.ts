@@ -1,5 +1,7 @@
 /** `millrace start --secure`, used through the profile and the files that it creates. */
+import { once } from 'node:events'
 import { readdirSync, readFileSync, statSync } from 'node:fs'
+import { get } from 'node:https'
 import { join } from 'node:path'
 import { fileURLToPath } from 'node:url'
 import { expect, it, onTestFinished } from 'vitest'
@@ -9,6 +11,20 @@ import { runCommand } from '../support/run-command.ts'
 import { temporaryDirectory } from '../support/temp-directory.ts'
 
 const MAIN = fileURLToPath(new URL('../../dist/cli/main.js', import.meta.url))
+
+it.each([[['--http-gateway']], [['-s', 'http.gateway.enable=true', '--processes', '2']]])(
+  'serves the gateway behind its logins, without lists of topics: %j',
+  async (flags) => {
+    const args = [MAIN, 'start', '--secure', '-p', '0', '-d', temporaryDirectory('secure'), '-o', 'json']
+    const env = { XDG_CONFIG_HOME: temporaryDirectory('profiles') }
+    const server = new LineProcess(process.execPath, [...args, ...flags], { env })
+    onTestFinished(async () => void (await server.kill('SIGTERM')))
+    const { security, listeners } = JSON.parse(await server.line())
+    const url = `https://localhost:${listeners[0].port}/topics/t/events`
+    const [response] = await once(get(url, { ca: readFileSync(security.caFile), agent: false }), 'response')
+    expect(response.resume().statusCode).toBe(401)
+  },
+)
 
 it.each([
   ['one broker', []],
