@@ -203,6 +203,7 @@ skipUnless(tool('helm', 'version'))('the Helm chart', () => {
     [{ tls, ...outside() }, 'listeners.outside.auth=false'],
     [outside({ auth: false }), 'listeners.outside.tls=false'],
     [{ service: { type: 'LoadBalancer' } }, 'listeners.default.auth=false'],
+    [{ service: { spec: { externalIPs: ['192.0.2.1'] } } }, 'listeners.default.auth=false'],
     [{ service: { type: null, spec: { type: 'NodePort' } } }, 'listeners.default.auth=false'],
   ])('refuses an open listener that is not written out: %j', async (values, message) => {
     await expect(render(values)).rejects.toThrow(message)

@@ -46,6 +46,7 @@
 {{- $taken := dict -}}
 {{- $nodePorts := dict -}}
 {{- $serviceType := (.Values.service).type | default ((.Values.service).spec).type -}}
+{{- $isPublished := or (has (toString $serviceType) (list "NodePort" "LoadBalancer")) (not (empty ((.Values.service).spec).externalIPs)) -}}
 {{- $certManager := .Values.tls.certManager | default dict -}}
 {{- range $listener := $listeners.all -}}
 {{- if and .tls (not (include "millrace.tlsSecret" $)) -}}
@@ -63,14 +64,14 @@
 {{- if and .external .isAnonymous (eq (toString $.Values.auth.anonymousAccess) "full") -}}
 {{- fail (printf "Cannot open listener %s to the outside: with auth.anonymousAccess=full its clients would be super users. Require logins there" .key) -}}
 {{- end -}}
-{{- if and (not .external) .isAnonymous (eq (toString $.Values.auth.anonymousAccess) "full") (has (toString $serviceType) (list "NodePort" "LoadBalancer")) -}}
-{{- fail (printf "Cannot open listener %s to the outside by service.type: with auth.anonymousAccess=full its clients would be super users" .key) -}}
+{{- if and (not .external) .isAnonymous (eq (toString $.Values.auth.anonymousAccess) "full") $isPublished -}}
+{{- fail (printf "Cannot open listener %s to the outside by service.type or externalIPs: with auth.anonymousAccess=full its clients would be super users" .key) -}}
 {{- end -}}
 {{- if and ($.Values.httpGateway).enabled .isAnonymous (not (regexMatch "(?i)http.gateway.(post|stream).topics" (toJson (list $.Values.settings $.Values.extraEnv)))) -}}
 {{- fail (printf "Cannot serve the HTTP gateway on listener %s: it has no logins, and no topics are listed. Add http.gateway.post.topics or http.gateway.stream.topics to settings" .key) -}}
 {{- end -}}
 {{- $written := get ($.Values.listeners | default dict) .key | default dict -}}
-{{- $isOutside := or (not (empty .external)) (has (toString $serviceType) (list "NodePort" "LoadBalancer")) -}}
+{{- $isOutside := or (not (empty .external)) $isPublished -}}
 {{- if and $isOutside .isAnonymous (not (hasKey $written "auth")) -}}
 {{- fail (printf "Cannot open listener %s to the outside without logins: anyone who reaches it could read, write and delete everything. Set auth.enabled=true, or listeners.%s.auth=false" .key .key) -}}
 {{- end -}}
