@@ -50,6 +50,7 @@ import { findStartProblems } from './start-problems.ts'
 import {
   checkStartRefusals,
   findStartRefusals,
+  refuseIgnoredClientAuth,
   refuseIgnoredSecurity,
   SECURE_START_FILE,
 } from './start-refusals.ts'
@@ -193,6 +194,7 @@ function load(sources: ConfigSources): { config: BrokerConfig; given: GivenSetti
   checkSecurity(config, report)
   checkGateway(config, report)
   refuseIgnoredSecurity(config, sources.environment ?? new Map<string, string>(), report)
+  refuseIgnoredClientAuth(config, given, report)
   checkRemoteSettings(config, given, report)
   if (sources.localFiles !== undefined && (report.hasErrors || sources.isStarting === true)) {
     const problems = findStartProblems(config, sources.localFiles)

@@ -2,11 +2,12 @@
  * Refuses a start that would leave the cluster open only because a setting is missing. The same state starts once it is written
  * out, and each message gives the line for that. The previous release accepts those lines, so they can precede a rolling upgrade.
  */
+import { editDistance } from '../../base/edit-distance.ts'
 import { ConfigError } from '../../metadata/config-table.ts'
 import { STANDARD_AUTHORIZER } from './authorization-settings.ts'
 import type { BrokerConfig } from './broker-config.ts'
-import type { ConfigReport } from './given-setting.ts'
-import { baseKey } from './listener-settings.ts'
+import type { ConfigReport, GivenSettings } from './given-setting.ts'
+import { baseKey, overrideKey } from './listener-settings.ts'
 import { formatListenerSpec, isLoopbackHost, usesSasl, usesTls, type ListenerSpec } from './listener-spec.ts'
 import { saslSettingsShape } from './sasl-settings.ts'
 import { hasLogins } from './security-checks.ts'
@@ -23,6 +24,8 @@ const WILDCARD = /^[0x.:]+$/i
 const KEYSTORE_KEYS: readonly string[] = ['ssl.keystore.location', 'ssl.keystore.key']
 const PROTOCOL_VARIABLE = /^KAFKA_(CFG_)?(LISTENERS|ADVERTISED_LISTENERS|LISTENER_SECURITY_PROTOCOL_MAP)$/
 const AUTHORIZER_VARIABLE = /^KAFKA_(CFG_)?AUTHORIZER_CLASS_NAME$/
+const CLIENT_AUTH_KEY = 'ssl.client.auth'
+const CLIENT_AUTH_VARIABLE = /^KAFKA_.*SSL_CLIENT_AUTH$/
 
 /** @param wasSecured - The data directory has `SECURE_START_FILE`. @throws {ConfigError} `CONFIG_INVALID`, with a line for each refusal. */
 export function checkStartRefusals(config: BrokerConfig, wasSecured: boolean): void {
@@ -70,6 +73,29 @@ export function refuseIgnoredSecurity(
       refuse(mapLine(config, open))
     if (AUTHORIZER_VARIABLE.test(name) && value.trim() !== '' && lacksAuthorizerChoice(config))
       refuse(`"${AUTHORIZER_KEY}=" with no value`)
+    const refusal =
+      CLIENT_AUTH_VARIABLE.test(name) && isRequired(value) ? findAnonymousTls(config, name) : null
+    if (refusal !== null) report.refuse(`${refusal}. KAFKA_* variables apply only with --kafka-env`)
+  }
+}
+
+/** Refuses a misspelt `ssl.client.auth`. Other unknown `ssl.*` settings only get a warning, because Kafka has many more. */
+export function refuseIgnoredClientAuth(
+  config: BrokerConfig,
+  given: GivenSettings,
+  report: ConfigReport,
+): void {
+  const { listeners, peerListener } = config
+  const read = [...listeners, ...(peerListener === undefined ? [] : [peerListener])]
+    .map(({ name }) => overrideKey(name, CLIENT_AUTH_KEY))
+    .concat(CLIENT_AUTH_KEY)
+  for (const [key, { value }] of given) {
+    const isIgnored =
+      isRequired(value) &&
+      !read.includes(key.toLowerCase()) &&
+      editDistance(baseKey(key), CLIENT_AUTH_KEY) <= 2
+    const refusal = isIgnored ? findAnonymousTls(config, key) : null
+    if (refusal !== null) report.refuse(refusal)
   }
 }
 
@@ -84,18 +110,38 @@ function findOpenListeners(config: BrokerConfig, wasSecured: boolean): string | 
 }
 
 function findMissingAuthorizer(config: BrokerConfig): string | null {
-  const listener = clientListeners(config).find((spec) => hasLogins(config, spec))
-  return listener === undefined || !lacksAuthorizerChoice(config)
+  if (!lacksAuthorizerChoice(config)) return null
+  const listeners = clientListeners(config)
+  const listener = listeners.find((spec) => hasLogins(config, spec))
+  if (listener === undefined && (config.superUsers.length === 0 || listeners.length === 0)) return null
+  const cause = listener === undefined ? 'super.users is set' : `listener ${listener.name} has logins`
+  return `Cannot start: ${cause}, but ${AUTHORIZER_KEY} is not set, so every user would be an administrator. ${AUTHORIZER_CHOICE}`
+}
+
+/** @param ignored - A setting or variable that was meant to require client certificates. */
+function findAnonymousTls(config: BrokerConfig, ignored: string): string | null {
+  if (config.hasKafkaDefaults === true || config.authorizerClassName !== '') return null
+  const open = clientListeners(config).find(
+    (spec) =>
+      usesTls(spec) &&
+      !hasLogins(config, spec) &&
+      !config.listenerOverrides.has(overrideKey(spec.name, CLIENT_AUTH_KEY)),
+  )
+  return open === undefined
     ? null
-    : `Cannot start: listener ${listener.name} has logins, but ${AUTHORIZER_KEY} is not set, so every user would be an administrator. ${AUTHORIZER_CHOICE}`
+    : `Cannot start: ${ignored} has no effect, so listener ${open.name} would admit clients without a certificate. Correct it, or set ${overrideKey(open.name, CLIENT_AUTH_KEY)} to required or none`
+}
+
+function isRequired(value: string): boolean {
+  return value.trim().toLowerCase() === 'required'
 }
 
 function findUnusedUsers(config: BrokerConfig): string | null {
-  const { saslBootstrapUsers, saslPlainUsers, saslTokenSecrets } = saslSettingsShape
+  const { saslBootstrapUsers, saslPlainUsers, saslTokenSecrets, oauthJwksUrl } = saslSettingsShape
   const key = findUnused(config, usesSasl, (name, value) =>
     name === saslPlainUsers.name
       ? (saslPlainUsers.parse(value)?.size ?? 0) > 0
-      : name === saslBootstrapUsers.name || name === saslTokenSecrets.name,
+      : [saslBootstrapUsers, saslTokenSecrets, oauthJwksUrl].some((setting) => setting.name === name),
   )
   return key === undefined
     ? null

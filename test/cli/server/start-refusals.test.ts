@@ -58,6 +58,7 @@ it.each([
   ],
   [SASL, {}, 'every user would be an administrator'],
   [{ ...SASL, 'super.users': 'User:admin' }, {}, STANDARD_AUTHORIZER],
+  [{ ...TLS, 'ssl.client.auth': 'requested', 'super.users': 'User:CN=a' }, {}, 'super.users is set'],
   [{ ...TLS, 'ssl.client.auth': 'required' }, {}, 'listener SSL has logins'],
   [{}, { KAFKA_LISTENERS: 'SASL_SSL://:9092' }, 'only with --kafka-env'],
   [{}, { KAFKA_CFG_LISTENER_SECURITY_PROTOCOL_MAP: 'OUT:SSL' }, 'only with --kafka-env'],
@@ -73,6 +74,7 @@ it.each([
   ['sasl.bootstrap.users', 'admin="pw"'],
   ['sasl.token.secrets', 's'.repeat(32)],
   ['listener.name.any.plain.sasl.jaas.config', 'a.PlainLoginModule required user_a="pw";'],
+  ['sasl.oauthbearer.jwks.endpoint.url', 'https://issuer.example/keys'],
   ['ssl.keystore.location', 'broker.pem'],
 ])('refuses %s if no listener uses it', (key, value) => {
   expect(refusalOf({ [key]: value })).toContain(`Cannot use ${key}: no listener uses`)
@@ -80,6 +82,22 @@ it.each([
   expect(
     refusalOf({ ...CONTROLLER, 'process.roles': 'controller', listeners: 'C://:9093', [key]: value }),
   ).toBe('')
+})
+
+it.each([
+  [{ 'ssl.client.auht': 'required' }, {}],
+  [{ 'listener.name.SLL.ssl.client.auth': 'required' }, {}],
+  [{ 'ssl.clientauth': 'Required' }, {}],
+  [{ 'listener.name.sll.ssl.client.auth': 'required', 'ssl.client.auth': 'none' }, {}],
+  [{ 'listener.name.ssl.ssl.client.aut': 'required' }, {}],
+  [{}, { MILLRACE_LISTENER_NAME_MY_TLS_SSL_CLIENT_AUTH: 'required' }],
+  [{}, { KAFKA_SSL_CLIENT_AUTH: 'required' }],
+])('refuses the ignored demand for client certificates %j %j', (settings, variables) => {
+  const refusal = (more) => refusalOf({ ...TLS, [AUTHORIZER]: '', ...settings, ...more }, variables)
+  expect(refusal({})).toContain('listener SSL would admit clients without a certificate')
+  expect(refusal({ 'listener.name.ssl.ssl.client.auth': 'none' })).toBe('')
+  expect(refusal({ 'ssl.client.auth': 'required' })).toBe('')
+  expect(refusal({ [AUTHORIZER]: STANDARD_AUTHORIZER })).toBe('')
 })
 
 it.each([
@@ -100,6 +118,16 @@ it.each([
   [{ ...TLS, listeners: 'SSL://:9092' }, {}],
   [{ 'sasl.enabled.mechanisms': 'PLAIN', 'sasl.bootstrap.users': '', 'ssl.truststore.location': 't' }, {}],
   [SASL, { MILLRACE_AUTHORIZER_CLASS_NAME: '' }],
+  [
+    {
+      ...TLS,
+      listeners: 'SSL://:9092,IN://:9093',
+      [MAP]: 'IN:SSL',
+      [AUTHORIZER]: '',
+      'listener.name.IN.ssl.client.auth': 'required',
+    },
+    {},
+  ],
   [{}, { KAFKA_LISTENERS: 'PLAINTEXT://:9092', KAFKA_SSL_TRUSTSTORE_LOCATION: 'of-a-client' }],
 ])('needs nothing more for %j %j', (settings, variables) => {
   expect(refusalOf(settings, variables)).toBe('')
