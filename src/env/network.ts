@@ -181,6 +181,8 @@ export interface ListenOptions {
   readonly origins: readonly string[]
   /** As `origins`, but only for a request that addresses this machine by loopback. */
   readonly loopbackOrigins?: readonly string[]
+  /** Rejects a client's WebSocket if it has a proxy's forwarding header. @internal */
+  readonly refusesProxiedClients?: boolean
   /** Allows additional origins. Called only if the `Host` header names this port; see `hosts`. */
   readonly isOwnOrigin?: (origin: string, host: string) => boolean
   /**
@@ -292,6 +294,8 @@ export interface HttpRequest {
   readonly tls?: TlsPeer | undefined
   /** Whether a browser sent the request to a host name that is not this listener's, as after DNS rebinding. */
   readonly isFromForeignPage?: boolean | undefined
+  /** Whether the request has a proxy's forwarding header. @internal */
+  readonly isProxied?: boolean | undefined
   /** Whether the request's `Origin` is allowed by `ListenOptions.origins` or `loopbackOrigins`. */
   readonly hasAllowedOrigin?: boolean | undefined
 }

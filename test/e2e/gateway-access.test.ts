@@ -1,4 +1,5 @@
 /** What the HTTP gateway shows to visitors: listed topics, pages of localhost, and the tokens of jobs. */
+import { get } from 'node:http'
 import { assert, describe, expect, it } from 'vitest'
 import { RejectError } from '../../src/index.ts'
 import { until } from '../support/cluster-processes.ts'
@@ -46,6 +47,50 @@ it.each([
   const { post } = await start(settings)
   expect(await post('/topics/t', '1', { origin: 'http://localhost:3000', ...headers })).toMatchObject({
     status,
+  })
+})
+
+describe('a proxy', () => {
+  const PROXIED = { 'x-forwarded-for': '192.0.2.1' }
+  const UPGRADE = {
+    connection: 'upgrade',
+    upgrade: 'websocket',
+    'sec-websocket-version': '13',
+    'sec-websocket-key': btoa('sixteen-byte-key'),
+    'sec-websocket-protocol': 'kafka',
+  }
+  const statusOf = (url, path, headers) =>
+    new Promise((resolve, reject) => {
+      const end = (response) => resolve(response.destroy().statusCode)
+      get(url, { path, headers, agent: false }, end).on('upgrade', end).on('error', reject)
+    })
+  const LISTED = { [STREAM]: 't' }
+  const OPEN = [200, 200, 200, 101]
+
+  it.each([
+    [LISTED, PROXIED, [200, 200, 403, 403]],
+    [{ [STREAM]: '*' }, PROXIED, [200, 200, 403, 403]],
+    [LISTED, {}, OPEN],
+    [{ [POST]: '*', [STREAM]: '*' }, PROXIED, OPEN],
+    [{ ...LISTED, 'websocket.advertised.address': 'log.example:443' }, PROXIED, OPEN],
+    [{ ...LISTED, ...SECURE }, { ...PROXIED, ...BASIC }, OPEN],
+  ])('reaches nothing but the listed topics without a login (%#)', async (settings, headers, expected) => {
+    const { url } = await start(settings, {}, {})
+    expect([
+      await statusOf(url, '/topics/t/events', headers),
+      await statusOf(url, '/healthz', headers),
+      await statusOf(url, '/subjects', headers),
+      await statusOf(url, '/', { ...headers, ...UPGRADE }),
+    ]).toEqual(expected)
+  })
+
+  it.each([
+    ['/config/..%2Ftopics%2Ft?defaultToGlobal=true', 400],
+    ['/config/%2e%2E%2fevents?defaultToGlobal=true', 400],
+    ['/config/a%2F..b..?defaultToGlobal=true', 200],
+    ['/topics/t/events?key=/../', 200],
+  ])('cannot be made to pass another route as %s', async (path, status) => {
+    expect(await statusOf((await start()).url, path, {})).toBe(status)
   })
 })
 

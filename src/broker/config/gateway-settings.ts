@@ -9,8 +9,8 @@ import {
 } from '../../metadata/config-table.ts'
 import type { BrokerConfig } from './broker-config.ts'
 import type { ConfigReport } from './given-setting.ts'
-import { usesSasl, usesTls } from './listener-spec.ts'
-import { tlsSettingsOf } from './tls-settings.ts'
+import type { ListenerSpec } from './listener-spec.ts'
+import { hasLogins } from './security-checks.ts'
 
 export const GATEWAY_LISTS = {
   post: 'http.gateway.post.topics',
@@ -49,14 +49,30 @@ export const gatewaySettingsShape = {
 
 /** The name of a listener at which the gateway serves clients without a login, or null. */
 export function findOpenGateway(config: BrokerConfig): string | null {
-  const open = config.listeners.find(
-    (spec) =>
-      spec.protocol !== 'kafka' &&
-      spec.isController !== true &&
-      !usesSasl(spec) &&
-      !(usesTls(spec) && tlsSettingsOf(config, spec).clientAuth === 'required'),
+  return config.listeners.find((spec) => hasOpenGateway(config, spec))?.name ?? null
+}
+
+/**
+ * Whether a proxy may publish nothing of the listener but the gateway and the probes. The lists of topics would mean nothing if its
+ * visitors could also speak Kafka over WebSocket, or use the registry.
+ */
+export function publishesOnlyGateway(config: BrokerConfig, spec: ListenerSpec): boolean {
+  const listsAll = config.gatewayPostTopics.includes('*') && config.gatewayStreamTopics.includes('*')
+  return (
+    hasOpenGateway(config, spec) &&
+    !listsAll &&
+    config.authorizerClassName === '' &&
+    config.webSocketAddress === null
   )
-  return config.isGatewayEnabled ? (open?.name ?? null) : null
+}
+
+function hasOpenGateway(config: BrokerConfig, spec: ListenerSpec): boolean {
+  return (
+    config.isGatewayEnabled &&
+    spec.protocol !== 'kafka' &&
+    spec.isController !== true &&
+    !hasLogins(config, spec)
+  )
 }
 
 /** Rejects a gateway without logins whose topics are not listed. A loopback address is no exception, because a proxy may publish it. */

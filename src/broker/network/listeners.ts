@@ -34,6 +34,7 @@ import { isAdvertisedHost, isConsoleOrigin } from './console-origin.ts'
 import { respondWithConsole } from './console-page.ts'
 import { restrictedUser } from '../authorization/restricted-user.ts'
 import type { BrokerConfig } from '../config/broker-config.ts'
+import { publishesOnlyGateway } from '../config/gateway-settings.ts'
 import { lacksClusterSecret } from '../config/security-checks.ts'
 import type { Certificates } from './certificates.ts'
 import { clientHostOf, type ClientAddress } from '../config/client-addresses.ts'
@@ -99,6 +100,12 @@ const MISDIRECTED: HttpResponse = {
   status: 421,
   headers: { 'content-type': 'text/plain; charset=utf-8' },
   body: 'Cannot serve a browser under this host name: add it to websocket.hosts\n',
+}
+
+const NOT_PUBLISHED: HttpResponse = {
+  status: 403,
+  headers: { 'content-type': 'text/plain; charset=utf-8' },
+  body: 'Cannot serve this through a proxy: without logins, only the listed topics of the HTTP gateway are published. Set up logins, or set websocket.advertised.address to publish everything\n',
 }
 
 export class Listeners {
@@ -253,6 +260,7 @@ export class Listeners {
           loopbackOrigins: config.origins,
           isOwnOrigin: (origin, host) => this.#isConsoleOrigin(spec, origin, host),
           takesPeers,
+          refusesProxiedClients: publishesOnlyGateway(config, spec),
           hosts: [
             ...config.webSocketHosts,
             ...config.advertisedListeners.map(({ host }) => host),
@@ -306,6 +314,8 @@ export class Listeners {
       const gated = gatedHttp?.(request, new HttpGate(listener, host, principalOf(tlsUser)))
       if (gated !== undefined) return gated
     }
+    if (request.isProxied === true && publishesOnlyGateway(config, spec))
+      return PROBE_PATHS.includes(request.path) ? http(request, null) : NOT_PUBLISHED
     // Let a health probe through even if it seems to come from a foreign page, because uptime monitors look like browsers.
     // Without a principal, a probe returns only its status.
     if (authenticator === undefined && request.isFromForeignPage === true)

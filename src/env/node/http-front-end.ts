@@ -25,6 +25,11 @@ const HEAD_BYTES_MAX = 16 * 1024
 const HEADERS_MAX = 100
 const FORWARDING_HEADERS = ['forwarded', 'via', 'x-forwarded-for', 'x-forwarded-host', 'x-real-ip']
 const LOOPBACK_HOST = /^(localhost|127(\.\d+){3}|\[::1\])(:\d+)?$/i
+/**
+ * A `..` in a URL's path, also if escaped. A proxy such as nginx resolves it to choose a route, but passes the original path on. It
+ * would thus take `/subjects/..%2Ftopics%2Fa` for one of the gateway.
+ */
+const PARENT_SEGMENT = /^[^?]*?(\/|%2f)(\.|%2e){2}(\/|%2f|\?|$)/i
 /** The default path of the WebSocket endpoint. */
 const ROOT = '/'
 const TOO_MANY_HEADERS = '431 Request Header Fields Too Large'
@@ -122,7 +127,11 @@ function refusalOf(request: IncomingMessage, options: ListenOptions): string | n
     if (!isOwnPage && !isListedOrigin(origin, request, options)) return '403 Forbidden'
     if (!isOurs) return '421 Misdirected Request'
   }
-  return chosenProtocol(request, options) === null ? '400 Subprotocol kafka Required' : null
+  const protocol = chosenProtocol(request, options)
+  if (protocol === null) return '400 Subprotocol kafka Required'
+  const isRefused =
+    options.refusesProxiedClients === true && protocol !== 'millrace-peer' && isProxied(request)
+  return isRefused ? '403 Forbidden' : null
 }
 
 /**
@@ -201,6 +210,8 @@ async function respond(
   if (hasTooManyHeaders(request)) return { status: 431, headers: {}, body: '' }
   if (!options.protocols.includes('http') || options.http === undefined)
     return { status: 404, headers: {}, body: '' }
+  if (PARENT_SEGMENT.test(request.url ?? ''))
+    return { status: 400, headers: {}, body: 'Cannot serve the request: its path has a ".." segment\n' }
   try {
     return await options.http({ ...toRequest(request, options), ...parts })
   } catch (error) {
@@ -227,6 +238,7 @@ function toRequest(request: IncomingMessage, options: ListenOptions): HttpReques
     remote: remoteOf(request.socket),
     tls: tlsPeerOf(request.socket),
     ...(origin !== undefined && isListedOrigin(origin, request, options) && { hasAllowedOrigin: true }),
+    ...(isProxied(request) && { isProxied: true }),
     ...(isFromBrowser(request) &&
       !isOurHost(request.headers.host ?? '', options) && { isFromForeignPage: true }),
   }
