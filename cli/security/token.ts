@@ -49,16 +49,20 @@ export function tokenCommand(context: Context): Command {
       const created = await createToken({
         secret: await findSecret(context, flags),
         user,
-        topics: flags.topic,
+        topics: flags.topic.map(toResource),
         ...(flags.key !== undefined && { keys: flags.key }),
-        groups: flags.group,
-        transactionalIds: flags.transactionalId,
+        groups: flags.group?.map(toResource),
+        transactionalIds: flags.transactionalId?.map(toResource),
         operations: operations as TokenOperation[] | undefined,
         lifetimeMs: flags.lifetime,
       })
       await context.out.line(created)
     })
   return token
+}
+
+function toResource(name: string): string | { prefix: string } {
+  return name.endsWith('*') ? { prefix: name.slice(0, -1) } : name
 }
 
 function collect(name: string, previous: readonly string[] = []): readonly string[] {

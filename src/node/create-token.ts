@@ -11,22 +11,22 @@ import {
   type TokenOperation,
 } from '../security/token-format.ts'
 
-/** Options of `createToken`. A resource name that ends with `*` is a prefix. */
+/** Options of `createToken`. A resource is a name, or `{ prefix }` for all names that begin so. An empty prefix matches all. */
 export interface TokenOptions {
   /** One of the brokers' `sasl.token.secrets`. Never send it to a browser. */
   readonly secret: string
   /** The user whose ACLs and quotas apply. The token can only narrow that user's permissions. */
   readonly user: string
-  readonly topics: readonly string[]
+  readonly topics: readonly (string | { readonly prefix: string })[]
   /**
    * Limits the token to records with exactly these keys, 1 to 100. Only event streams accept such a token. Leave it out for every key;
    * `undefined` is an error.
    */
   readonly keys?: readonly string[] | undefined
   /** Default: none. */
-  readonly groups?: readonly string[] | undefined
+  readonly groups?: readonly (string | { readonly prefix: string })[] | undefined
   /** Default: none. */
-  readonly transactionalIds?: readonly string[] | undefined
+  readonly transactionalIds?: readonly (string | { readonly prefix: string })[] | undefined
   /** Allowed on every listed resource. Default `['READ']`. */
   readonly operations?: readonly TokenOperation[] | undefined
   /** From 1 s to 24 h, in ms. Default 300,000. */
@@ -64,9 +64,9 @@ export async function createToken(options: TokenOptions): Promise<string> {
       'keys is undefined, and the token would read every record. Pass the keys, or leave the option out',
     )
   const scope = {
-    topics,
-    groups,
-    transactionalIds,
+    topics: toPatterns(topics),
+    groups: toPatterns(groups),
+    transactionalIds: toPatterns(transactionalIds),
     operations,
     ...(options.keys !== undefined && { keys: options.keys }),
   }
@@ -75,6 +75,22 @@ export async function createToken(options: TokenOptions): Promise<string> {
   const { signScopedToken } = await import('../security/jwt.ts')
   const nowMs = new NodeClock().wallTimeMs()
   return signScopedToken(secret, user, scope, nowMs, nowMs + lifetimeMs)
+}
+
+/**
+ * Writes each prefix with the `*` of the token's format. A name may come from a visitor, so it must not become a prefix by ending
+ * with one. Malformed values are left for `findScopeProblem`.
+ */
+function toPatterns(resources: TokenOptions['topics']): readonly string[] {
+  if (!Array.isArray(resources)) return resources as readonly string[]
+  return resources.map((resource: unknown) => {
+    if (typeof resource === 'string' && resource.endsWith('*'))
+      throw invalid(
+        `the name ${JSON.stringify(resource)} ends with *. For every name that begins so, write { prefix: '${resource.slice(0, -1)}' }`,
+      )
+    const prefix = (resource as { prefix?: unknown } | null | undefined)?.prefix
+    return typeof prefix === 'string' ? `${prefix}*` : (resource as string)
+  })
 }
 
 function invalid(cause: string): ClientError {

@@ -67,7 +67,7 @@ describe.skipIf(kafkaMissing !== null).each(['Kafka', 'Millrace'])('%s with SASL
   const token = () =>
     system === 'Kafka'
       ? new UnsecuredJWT({ sub: 'app' }).setExpirationTime('10m').encode()
-      : createToken({ secret: SECRET, user: 'app', topics: ['*'], operations: ['READ', 'WRITE'] })
+      : createToken({ secret: SECRET, user: 'app', topics: [{ prefix: '' }], operations: ['READ', 'WRITE'] })
 
   async function connect(address) {
     const options = {

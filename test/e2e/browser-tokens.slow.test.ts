@@ -30,7 +30,7 @@ skipUnless(program)('a page with a scoped token', () => {
         secret: security.tokenSecret,
         user: security.username,
         topics: ['chat'],
-        groups: ['page-*'],
+        groups: [{ prefix: 'page-' }],
         operations: ['READ', 'WRITE'],
       })
       response.writeHead(200, { 'access-control-allow-origin': '*' }).end(token)

@@ -94,6 +94,16 @@ describe('a proxy', () => {
   })
 })
 
+it('makes a token for a prefix only on request, because a visitor may choose a name with a *', async () => {
+  const { open } = await start(SECURE)
+  for (const field of ['topics', 'groups', 'transactionalIds'])
+    await expect(tokenOf({ [field]: ['user-*'] })).rejects.toThrow("write { prefix: 'user-' }")
+  await expect(tokenOf({ topics: [{ prefix: undefined }] })).rejects.toThrow('topics must be')
+  const headers = bearer(await tokenOf({ topics: [{ prefix: 'user-' }] }))
+  expect((await open('/topics/user-1/events', headers)).status).toBe(200)
+  expect((await open('/topics/t/events', headers)).status).toBe(403)
+})
+
 describe('the token of a job', () => {
   async function startQueue() {
     const broker = await start(SECURE)

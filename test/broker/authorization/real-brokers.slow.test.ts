@@ -62,7 +62,7 @@ it.each([
   ['for a super user', AUTHORIZER],
 ])('enforces a token’s scope, also when forwarded, %s (A4)', async (_, settings) => {
   const { addresses } = await start(3, settings)
-  const token = await createToken({ secret, user: 'admin', topics: ['room-*'], groups: ['g'] })
+  const token = await createToken({ secret, user: 'admin', topics: [{ prefix: 'room-' }], groups: ['g'] })
   for (const address of addresses) {
     const page = await logIn(await connect(`ws://${address}`), { token })
     expect(errorsOf(await fetchFrom(page, ['room-1', 'secret']))).toEqual([DENIED])
@@ -80,7 +80,7 @@ it.each([
 
 it('does not let a token exceed the ACLs of its user', async () => {
   const { addresses } = await start(1)
-  const token = await createToken({ secret, user: 'alice', topics: ['*'] })
+  const token = await createToken({ secret, user: 'alice', topics: [{ prefix: '' }] })
   const page = await logIn(await connect(`ws://${addresses[0]}`), { token })
   expect(errorsOf(await fetchFrom(page, ['secret']))).toEqual([DENIED])
 })

@@ -203,7 +203,7 @@ skipUnless(program)('the console on a secured cluster', () => {
     await button(page, 'Sign out').click()
     await go(page, 'topics/public')
     await page.getByLabel('Method').selectOption('OAUTHBEARER')
-    const scope = { user: security.username, topics: ['pub*'], operations: ['READ', 'DELETE'] }
+    const scope = { user: security.username, topics: [{ prefix: 'pub' }], operations: ['READ', 'DELETE'] }
     await page
       .getByLabel('Token', { exact: true })
       .fill(await createToken({ secret: security.tokenSecret, ...scope }))
