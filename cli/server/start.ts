@@ -31,6 +31,7 @@ import {
 import { BROKERS_MAX, runCluster } from './start-cluster.ts'
 import { PROCESSES_MAX, runProcesses } from './start-processes.ts'
 import { prepareSecureStart, writeClientAccess, type SecureStart } from './start-secure.ts'
+import { awaitRecordedFailure } from './unrecorded-failure.ts'
 
 const LOG_LEVELS = ['debug', 'info', 'warn', 'error', 'silent'] as const
 
@@ -177,10 +178,10 @@ async function startSingle(
   const hasParent = context.environment[PARENT_VARIABLE] !== undefined
   if (!hasParent && options.ephemeral !== true)
     await checkNoProcessOmitted(loadBrokerConfig({ ...sources, isStarting: true }), 1)
-  const disk = { hasUnrecordedFailure: false }
+  const disk: { staleMarker?: string } = {}
   const startOptions: StartBrokerOptions = {
     ...sources,
-    onUnrecordedFailure: () => void (disk.hasUnrecordedFailure = true),
+    onUnrecordedFailure: (markerPath) => void (disk.staleMarker = markerPath),
     ephemeral: options.ephemeral ?? false,
     logLevel: options.logLevel ?? defaultLogLevel(context),
     logFormat: options.logFormat ?? 'text',
@@ -194,6 +195,10 @@ async function startSingle(
     if (err.isTty) void err.line() // Start a new line, because the terminal has echoed ^C on the current one.
     starting.abort()
     broker?.close({ handsOver }).catch(() => undefined) // The error is reported below, where the close is awaited too.
+  }
+  const recordFailure = async (cause: unknown): Promise<void> => {
+    if (disk.staleMarker !== undefined)
+      await awaitRecordedFailure(err, disk.staleMarker, cause, starting.signal)
   }
   const release = onInterrupt(() => stop(true))
   probes.ask = () => Promise.resolve([statusOf(broker)])
@@ -215,7 +220,7 @@ async function startSingle(
       () => null,
       (error: unknown) => error,
     )
-    if (disk.hasUnrecordedFailure) throw unsafeRestart(reason ?? unsaved)
+    await recordFailure(reason ?? unsaved)
     if (reason === null && unsaved !== null) {
       await printError(err, describeError(unsaved))
       context.exitCode = EXIT.failed
@@ -232,22 +237,13 @@ async function startSingle(
     context.exitCode = EXIT.failed
   } catch (error) {
     if (codeOf(error) === 'NETWORK_ADDRESS_IN_USE') process.send?.(PORT_TAKEN)
-    if (broker === null && disk.hasUnrecordedFailure) throw unsafeRestart(error)
+    if (broker === null) await recordFailure(error)
     if (broker !== null || !asked.toStop) throw error
     await err.line('Stopped during startup')
     context.exitCode = EXIT.interrupted
   } finally {
     release()
   }
-}
-
-function unsafeRestart(cause: unknown): CommandError {
-  return new CommandError(
-    EXIT.unsafeRestart,
-    `Cannot record a disk failure for the next start${cause instanceof Error ? `: ${cause.message}` : ''}`,
-    'Reboot the machine or drop the page cache before you start the broker again',
-    { cause },
-  )
 }
 
 /** Runs `--brokers` or `--processes`. */

@@ -34,7 +34,7 @@ export interface StartBrokerOptions extends ConfigSources {
   /** Receives each log line without its line break. Default: standard error. */
   readonly logTo?: ((line: string) => void) | undefined
   /** As in `BrokerOptions`. @internal */
-  readonly onUnrecordedFailure?: (() => void) | undefined
+  readonly onUnrecordedFailure?: ((markerPath: string) => void) | undefined
 }
 
 const OPTIONS: Readonly<Record<keyof StartBrokerOptions, true>> = {

@@ -84,7 +84,7 @@ export interface BrokerOptions {
   /** Refuse to ignore stored ACLs unless the settings say so. Brokers in tests and simulations need not. @internal */
   readonly refusesOpenStart?: boolean | undefined
   /** As in `LogManagerOptions`. @internal */
-  readonly onUnrecordedFailure?: (() => void) | undefined
+  readonly onUnrecordedFailure?: ((markerPath: string) => void) | undefined
   /** @internal */
   readonly observer?: BrokerObserver | undefined
 }

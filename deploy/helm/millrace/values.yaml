@@ -199,8 +199,8 @@ startupTimeoutSeconds: 86400
 terminationGracePeriodSeconds: 120
 
 probes:
-  # With several processes or required client certificates, the kubelet asks this port, or the next that no listener has.
-  # 0 is for images up to 0.4, which lack it: each probe then starts Node.
+  # For the liveness probe, and with several processes or required client certificates for all. It steps over the ports of listeners.
+  # With 0, the kubelet also restarts a broker that waits for a failed disk, and in those two cases each probe starts Node.
   port: 8099
   startup: { periodSeconds: 5, timeoutSeconds: 5 }
   readiness: { periodSeconds: 5, timeoutSeconds: 5, failureThreshold: 3 }

@@ -81,7 +81,7 @@ export class LogDirectory {
   readonly hadConfirmedRetention: boolean
   readonly #files: FileSystem
   readonly #logger: Logger
-  readonly #onUnrecordedFailure: (() => void) | undefined
+  readonly #onUnrecordedFailure: ((markerPath: string) => void) | undefined
   #hasNoFailureMarker: boolean
   #markerRemoval: Promise<void> | null = null
   readonly #lock: { release(): Promise<void> }
@@ -236,7 +236,7 @@ export class LogDirectory {
         'Cannot record a failed write or sync; drop the page cache before the next startup, or it will trust unsynced data',
         { event: 'log.failure_marker_failed', directory: this.path, error: error as Error },
       )
-      this.#onUnrecordedFailure?.()
+      this.#onUnrecordedFailure?.(`${this.path}/${NO_FAILURE}`)
     })
   }
 
@@ -288,7 +288,7 @@ interface ClaimOptions {
   readonly clusterId: string | null
   readonly nodeId: number
   readonly isUnused?: (() => Promise<boolean>) | undefined
-  readonly onUnrecordedFailure?: (() => void) | undefined
+  readonly onUnrecordedFailure?: ((markerPath: string) => void) | undefined
 }
 
 async function claim(

@@ -21,7 +21,7 @@ export interface LogManagerOptions {
    */
   readonly isUnused?: () => Promise<boolean>
   /** Called if a failed write or sync cannot be recorded, so that the next startup would wrongly trust the page cache. */
-  readonly onUnrecordedFailure?: (() => void) | undefined
+  readonly onUnrecordedFailure?: ((markerPath: string) => void) | undefined
   /** The file system for logs with `memory` durability. */
   readonly memoryFiles: FileSystem
   /** The configuration of a log found at startup, until `updateConfig`. */

@@ -1,4 +1,4 @@
-/** A broker that cannot record a disk failure for its next start is not restarted. */
+/** A broker that cannot record a disk failure for its next start does not exit by itself, so nothing restarts it. */
 import { mkdirSync, readFileSync, rmSync, statSync } from 'node:fs'
 import { join } from 'node:path'
 import { expect, it, onTestFinished } from 'vitest'
@@ -6,6 +6,7 @@ import { EXIT } from '../../../cli/exit-codes.ts'
 import { NO_FAILURE } from '../../../src/log/fs/file-names.ts'
 import { MAIN } from '../../support/broker-process.ts'
 import { LineProcess } from '../../support/child-process.ts'
+import { reservePorts } from '../../support/free-ports.ts'
 import { REPOSITORY } from '../../support/repository.ts'
 import { runCommand } from '../../support/run-command.ts'
 import { temporaryDirectory } from '../../support/temp-directory.ts'
@@ -23,11 +24,13 @@ function block(path: string): void {
 
 async function failDisk(processes: number, isMarkerBlocked: boolean) {
   const directory = temporaryDirectory('unsafe-restart')
+  const [probePort] = await reservePorts(1)
   const flags = ['-p', '0', '-d', directory, '-o', 'json', '--processes', String(processes)]
   const server = new LineProcess(process.execPath, [
     MAIN,
     'start',
     ...flags,
+    `--probe-port=${probePort}`,
     '-s',
     'log.flush.offset.checkpoint.interval.ms=100',
   ])
@@ -36,20 +39,31 @@ async function failDisk(processes: number, isMarkerBlocked: boolean) {
   expect((await runCommand(['topic', 'create', 'a', '--partitions', '2', '-b', bootstrap])).code).toBe(0)
   if (isMarkerBlocked) block(join(directory, NO_FAILURE))
   block(join(directory, 'recovery-point-offset-checkpoint'))
-  return server
+  const probe = async (path) => (await fetch(`http://127.0.0.1:${probePort}${path}`)).status
+  return { server, directory, probe }
 }
 
-it.each([
-  [1, false, EXIT.failed],
-  [1, true, EXIT.unsafeRestart],
-  [2, true, EXIT.unsafeRestart],
-])('with %i processes and a blocked marker %s, exits with %i', async (processes, isMarkerBlocked, code) => {
-  const server = await failDisk(processes, isMarkerBlocked)
-  if (processes > 1) {
-    expect(await server.errLine((line) => /restart(ed|ing)/.test(line))).toContain('will not be restarted')
-    await server.kill('SIGTERM')
-  }
-  expect((await server.exited).code).toBe(code)
+const WAITING = 'Cannot record a disk failure'
+
+it('exits with 1 if the failure is recorded', async () => {
+  const { server } = await failDisk(1, false)
+  expect((await server.exited).code).toBe(EXIT.failed)
+})
+
+it.each([1, 2])('with %i processes, stays alive and unready until it is stopped', async (processes) => {
+  const { server, probe } = await failDisk(processes, true)
+  await server.errLine((line) => line.includes(WAITING))
+  expect([await probe('/healthz'), await probe('/readyz')]).toEqual([200, 503])
+  await server.kill('SIGTERM')
+  expect((await server.exited).code).toBe(EXIT.unsafeRestart)
+})
+
+it('exits for a restart once it can record the failure', async () => {
+  const { server, directory } = await failDisk(1, true)
+  await server.errLine((line) => line.includes(WAITING))
+  const marker = join(directory, NO_FAILURE)
+  rmSync(marker, { recursive: true })
+  expect((await server.exited).code).toBe(EXIT.failed)
 })
 
 it('is not restarted by the systemd unit', () => {

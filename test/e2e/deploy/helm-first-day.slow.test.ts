@@ -69,6 +69,13 @@ skipUnless(tool('helm', 'version'))('the Helm chart', () => {
     expect(broker.env).toContainEqual({ name: 'MILLRACE_PROBE_PORT', value: String(port) })
   })
 
+  it('asks the probe port whether a single process lives, because a failed disk closes the listeners', async () => {
+    const [broker] = (await renderPod({})).containers
+    expect(broker.livenessProbe.httpGet).toEqual({ path: '/healthz', port: PROBE_PORT, scheme: 'HTTP' })
+    expect(broker.readinessProbe.httpGet.port).toBe('broker')
+    expect(broker.env).toContainEqual({ name: 'MILLRACE_PROBE_PORT', value: String(PROBE_PORT) })
+  })
+
   it('probes with a command if probes.port is 0', async () => {
     const [broker] = (await renderPod({ ...TWO_PROCESSES, probes: { port: 0 } })).containers
     expect(broker.readinessProbe.exec.command.at(-1)).toContain(

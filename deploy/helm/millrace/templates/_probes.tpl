@@ -26,10 +26,10 @@ livenessProbe:
 {{- if or (eq (include "millrace.listeners" . | fromJson).peers.clientAuth "required") (ne (include "millrace.processes" .) "1") }}true{{ end -}}
 {{- end -}}
 
-{{/* The number for --probe-port. Empty if it is not needed. It steps over the ports of listeners. */}}
+{{/* The number for --probe-port. Empty if it is off. It steps over the ports of listeners. */}}
 {{- define "millrace.probePort" -}}
 {{- $port := kindIs "invalid" (.Values.probes).port | ternary 8099 (.Values.probes).port | int -}}
-{{- if and $port (include "millrace.needsOwnProbe" .) -}}
+{{- if $port -}}
 {{- $taken := list -}}
 {{- range (include "millrace.listeners" . | fromJson).all }}{{ range .ports }}{{ $taken = append $taken (int .port) }}{{ end }}{{ end -}}
 {{- range $taken }}{{ if has $port $taken }}{{ $port = add1 $port | int }}{{ end }}{{ end -}}
@@ -42,7 +42,8 @@ livenessProbe:
 {{- $root := index . 0 -}}
 {{- $path := index . 1 -}}
 {{- $listener := (include "millrace.listeners" $root | fromJson).peers -}}
-{{- if include "millrace.probePort" $root -}}
+{{- /* After a disk failure that makes a restart unsafe, the process stays alive, and only its probe port responds. */ -}}
+{{- if and (include "millrace.probePort" $root) (or (eq $path "/healthz") (include "millrace.needsOwnProbe" $root)) -}}
 httpGet:
   path: {{ $path }}
   port: {{ include "millrace.probePort" $root }}
