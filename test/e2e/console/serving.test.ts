@@ -39,8 +39,8 @@ it('serves the page under a strict policy, and only the files of the console', a
       304,
     )
   }
-  for (const path of ['/console/', '/console/LICENSES.md', '/console/..%2flib%2findex.js'])
-    expect((await fetch(url + path)).status).toBe(404)
+  for (const path of ['/console/', '/console/LICENSES.md']) expect((await fetch(url + path)).status).toBe(404)
+  expect((await fetch(`${url}/console/..%2flib%2findex.js`)).status).toBe(400)
   expect((await fetch(url, { method: 'POST' })).status).toBe(405)
 })
 
