@@ -25,7 +25,7 @@ import {
   TOPIC_RESOURCE,
   type ConfigResource,
 } from '../metadata/cluster-image.ts'
-import { checkGroupConstraints, groupConfigs } from '../metadata/config-groups.ts'
+import { checkGroupConstraints, groupBoundShape, groupConfigs } from '../metadata/config-groups.ts'
 import { checkKeystoreEntry, isKeystoreKey } from '../metadata/config-keystores.ts'
 import { clientMetricsConfigs } from '../metadata/config-client-metrics.ts'
 import { connectionLimitShape, findLockout } from '../metadata/config-limits.ts'
@@ -72,6 +72,7 @@ import {
   DURABLE_DEFAULTS_LEVEL,
   isVersionFinalized,
   KEY_CONCURRENCY_LEVEL,
+  MANY_ATTEMPTS_LEVEL,
   type FinalizedFeatures,
 } from '../metadata/features.ts'
 import { minIsrOriginOf } from '../metadata/replication-defaults.ts'
@@ -467,6 +468,22 @@ function checkGroup(before: ConfigEntries, after: ConfigEntries, { image, settin
     )
   checkKeyConcurrency(after, image)
   checkGroupConstraints(after, settings.staticEntries, settings.cluster)
+  if (!isVersionFinalized(image, MANY_ATTEMPTS_LEVEL))
+    checkFormerDeliveryLimit(changedEntries(before, after), settings.staticEntries)
+}
+
+/** The last release's default of `group.share.max.delivery.count.limit`. */
+const FORMER_DELIVERY_LIMIT_MAX = 10
+
+/** A controller of the last release refuses every change of a group whose limit is above its maximum, even a pause. */
+function checkFormerDeliveryLimit(changed: ConfigEntries, staticEntries: ConfigEntries): void {
+  const { name } = shareConfigShape.deliveryCountLimit
+  const limit = Number(changed.get(name))
+  if (limit > FORMER_DELIVERY_LIMIT_MAX && !staticEntries.has(groupBoundShape.deliveryCountLimitMax.name))
+    throw new Rejection(
+      'INVALID_CONFIG',
+      `Cannot set ${name} to ${limit}: more than ${FORMER_DELIVERY_LIMIT_MAX} needs feature level ${MANY_ATTEMPTS_LEVEL}. Upgrade all brokers, and finalize the upgrade`,
+    )
 }
 
 function checkKeyConcurrency(configs: ConfigEntries, image: FinalizedFeatures): void {

@@ -28,6 +28,9 @@ export const QUEUE_OWNERSHIP_LEVEL = 10
 /** The level from which a queue may have a limit for each key. */
 export const KEY_CONCURRENCY_LEVEL = 10
 
+/** The level from which a queue may have over ten attempts by default. */
+export const MANY_ATTEMPTS_LEVEL = 10
+
 /** The level from which a running job can be cancelled. */
 export const STOPPED_JOBS_LEVEL = 10
 
