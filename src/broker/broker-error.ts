@@ -4,6 +4,7 @@
  * - `BROKER_NOT_REGISTERED`: the controller rejected the broker.
  * - `BROKER_REFUSED`: the cluster's nodes reject this node's connections, for a reason that is not transient.
  * - `BROKER_CLUSTER_UNCLEAR`: the settings do not specify enough about the cluster to join.
+ * - `BROKER_RUNTIME_TOO_OLD`: this version of Node lacks something that a broker needs.
  * - `BROKER_START_ABORTED`: the caller aborted the start.
  * - `BROKER_KILLED`: `kill` was called, as in a test of how the other brokers react.
  * - `BROKER_REPLACED`: the cluster no longer knows this process: another process has its id, or the id was
@@ -17,6 +18,7 @@ export class BrokerError extends Error {
     | 'BROKER_NOT_REGISTERED'
     | 'BROKER_REFUSED'
     | 'BROKER_CLUSTER_UNCLEAR'
+    | 'BROKER_RUNTIME_TOO_OLD'
     | 'BROKER_START_ABORTED'
     | 'BROKER_KILLED'
     | 'BROKER_REPLACED'

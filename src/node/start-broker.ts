@@ -1,5 +1,6 @@
 /** Starts a broker in this process, on the real clock, disk and network. `millrace start` and the tests of other projects call it. */
 import { Broker } from '../server/broker.ts'
+import { BrokerError } from '../broker/broker-error.ts'
 import { loadBrokerConfig, type ConfigSources } from '../broker/config/broker-config.ts'
 import { checkNotKafkaDirectory } from '../broker/config/cluster-config.ts'
 import { checkStartRefusals, SECURE_START_FILE } from '../broker/config/start-refusals.ts'
@@ -8,6 +9,7 @@ import { MemoryFileSystem } from '../env/memory/memory-file-system.ts'
 import { absolutePath } from '../env/node/absolute-path.ts'
 import { readConsoleFile } from '../env/node/console-files.ts'
 import { nodeEnv, tuneBrokerHeap, type LogFormat, type LogLevel } from '../env/node/index.ts'
+import { findOutdatedNode } from '../env/node/node-worker.ts'
 import { loadKeystores } from '../env/node/tls/keystores.ts'
 import { checkOptions } from '../client/check-options.ts'
 import { ClientError } from '../client/client-error.ts'
@@ -86,6 +88,13 @@ export async function startBrokerOn(
   isGuest: boolean,
   adapt: (env: Env) => Env,
 ): Promise<Broker> {
+  // npm only warns about `engines`. Such a broker would check schemas on its main thread, where nothing bounds one.
+  const outdated = findOutdatedNode()
+  if (outdated !== null)
+    throw new BrokerError(
+      'BROKER_RUNTIME_TOO_OLD',
+      `Cannot start the broker: Node ${outdated} is too old. Install Node 26.1 or later`,
+    )
   let config = loadBrokerConfig(options)
   const { logLevel = 'info', logFormat = 'text', logTo, ephemeral = false } = options
   if (!LOG_FORMATS.includes(logFormat))

@@ -17,6 +17,12 @@ export interface JobLimits {
   readonly heapMiB: number
 }
 
+/** The version of Node if it cannot enforce `JobLimits`, or else null. Runtimes that imitate Node are not judged. */
+export function findOutdatedNode(): string | null {
+  const isNode = !('bun' in process.versions || 'deno' in process.versions)
+  return isNode && !('cpuUsage' in Worker.prototype) ? process.versions.node : null
+}
+
 export class NodeWorker implements WorkerThread {
   readonly #limits: JobLimits | undefined
   readonly #locate: () => URL
