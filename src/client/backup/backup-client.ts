@@ -14,7 +14,7 @@ import type { GroupOffsets } from '../admin/admin-group-types.ts'
 import { ANSWER_GRACE_MS, type AdminRequests } from '../admin/admin-requests.ts'
 import type { AdminOptions, ListingGap } from '../admin/admin-types.ts'
 import { Admin } from '../admin/admin.ts'
-import { brokerError, ClientError, throwFailures } from '../client-error.ts'
+import { brokerError, ClientError, throwFailures, type ItemFailure } from '../client-error.ts'
 import type { TopicPartition } from '../cluster/topic-info.ts'
 import { applicationMetadata } from '../../records/offset-metadata.ts'
 import { callLeader } from '../admin/leader-call.ts'
@@ -112,7 +112,8 @@ export class BackupClient {
     type: GroupType,
     options: AdminOptions,
   ): Promise<Pick<GroupPositions, 'groupId' | 'type' | 'offsets'>[]> {
-    const { groups, gap } = await this.readAvailablePositions(type, options)
+    const { groups, gap, denied } = await this.readAvailablePositions(type, options)
+    throwFailures('Cannot list committed offsets', denied)
     if (gap !== null) throw gapError('Cannot list committed offsets', gap)
     return groups
   }
@@ -125,6 +126,8 @@ export class BackupClient {
     readonly groups: Pick<GroupPositions, 'groupId' | 'type' | 'offsets'>[]
     readonly gap: ListingGap | null
     readonly unavailable: Pick<GroupPositions, 'groupId' | 'unavailable'>[]
+    /** The groups that this user may list, but not describe. */
+    readonly denied: readonly ItemFailure[]
   }> {
     checkOptions('the options of a read of positions', options, {
       ...WAIT_OPTIONS,
@@ -132,7 +135,11 @@ export class BackupClient {
       leaderWaitMs: true,
     })
     const { groups, failures, gap } = await readGroupPositions(this.#requests, { ...options, types: [type] })
-    throwFailures('Cannot list committed offsets', failures)
+    const isDenied = ({ error }: ItemFailure): boolean => error.code === 'GROUP_AUTHORIZATION_FAILED'
+    throwFailures(
+      'Cannot list committed offsets',
+      failures.filter((failure) => !isDenied(failure)),
+    )
     return {
       groups: groups.map(({ groupId, offsets }) => ({
         groupId,
@@ -141,6 +148,7 @@ export class BackupClient {
       })),
       gap,
       unavailable: groups.filter(({ unavailable }) => unavailable.length > 0),
+      denied: failures.filter(isDenied),
     }
   }
 

@@ -275,6 +275,19 @@ it.each([
     expect(await backUp(source, ...flags)).toMatchObject({ code: 0 })
 })
 
+it('a backup of a topic records a hidden group as missing, and saves the others', async () => {
+  const source = await start(OPEN_ACLS)
+  await source.admin.createTopics([{ name: 'orders' }, { name: 'payments' }])
+  await source.admin.alterGroupOffsets('shop', [{ topic: 'orders', partition: 0, offset: 0 }])
+  await source.admin.alterGroupOffsets('billing', [{ topic: 'payments', partition: 0, offset: 0 }])
+  await source.admin.createAcls([acl('billing', { resourceType: 'GROUP' })])
+  const { code, manifest } = await backUp(source, '-t', 'orders')
+  expect([code, manifest.groups.map(({ groupId }) => groupId)]).toEqual([0, ['shop']])
+  expect(manifest.omissions).toEqual([expect.stringContaining('billing')])
+  expect(await backUp(source)).toMatchObject({ code: 1 })
+  expect(await backUp(source, '--allow-partial')).toMatchObject({ code: 0 })
+})
+
 it.each([true, false])('each restore issues new IDs and tokens; the backup has some: %s', async (isUsed) => {
   const issue = async ({ client }, name) => [
     await client.schemas().register(name, record(name)),
