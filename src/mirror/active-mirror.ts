@@ -19,6 +19,8 @@ import { CoveredPositions } from './covered-positions.ts'
 import type { FollowedTopic } from './cursor.ts'
 import { atSource, finding, findingsOf, isError, MirrorError } from './findings.ts'
 import { hasUncopiedTransactions } from './first-transaction.ts'
+import { findHiddenGroups } from './hidden-groups.ts'
+import { isFinished } from './link-obstacles.ts'
 import { findSplitRisk, modeOf } from './link-mode.ts'
 import { isCopy } from '../metadata/mirrored-topics.ts'
 import { findLateWrites } from './late-writes.ts'
@@ -40,6 +42,8 @@ const POSITIONS_INTERVAL_MS = 2000
 /** The timeout for reading the source's group offsets. It limits how long a hanging broker can delay each round of copying them. */
 const POSITIONS_TIMEOUT_MS = 5000
 const STATE_INTERVAL_MS = 10_000
+/** Each check can leave a denial in the source's audit log. */
+const HIDDEN_GROUPS_INTERVAL_MS = 60_000
 const COORDINATORS_INTERVAL_MS = 60_000
 /** An operator command that has run for longer than this has probably been interrupted. */
 const COMMAND_MS = 60_000
@@ -108,6 +112,7 @@ export class ActiveMirror {
       this.#repeat('positions', POSITIONS_INTERVAL_MS, () =>
         this.#usesCuts ? this.#copyCut(copiers) : this.#copyPositions(),
       ),
+      this.#repeat('groups', HIDDEN_GROUPS_INTERVAL_MS, () => this.#findHiddenGroups()),
       this.#repeat('state', STATE_INTERVAL_MS, () => this.#copyState(copiers)),
       this.#repeat('coordinators', COORDINATORS_INTERVAL_MS, () => this.#createCoordinators()),
       this.#repeat('status', MIRROR_STATUS_INTERVAL_MS, () => this.#report()),
@@ -279,6 +284,17 @@ export class ActiveMirror {
       })
     }
     return [...positions.findings, ...(await exclusively(this.#sides, write, POSITIONS_INTERVAL_MS))]
+  }
+
+  async #findHiddenGroups(): Promise<readonly MirrorFinding[] | null> {
+    if (this.#linked === null) return null
+    const isNeeded = this.#options.copiesPositions && !this.#linked.isSourceMillrace
+    if (!isNeeded || isFinished(this.#linked)) return []
+    // Other tasks report an unreachable source, and notice its return sooner.
+    return findHiddenGroups(this.#sides).catch((error: unknown) => {
+      if (!(error instanceof MirrorError)) throw error
+      return this.#findings.get('groups') ?? []
+    })
   }
 
   #cover(positions: Positions): Promise<Positions> {

@@ -18,6 +18,10 @@ const KINDS = {
     'Check the source and the network. If it is lost, run "millrace mirror failover"',
   ],
   'source-denied': ['error', 'Allow the mirror’s user DESCRIBE, DESCRIBE_CONFIGS and READ at the source'],
+  'groups-hidden': [
+    'error',
+    'Allow the mirror’s user DESCRIBE on the source’s cluster or on all groups. If the visible groups suffice, stop them, wait until "millrace mirror verify" finds no other error, and switch with --skip positions',
+  ],
   'source-failed': ['error', 'Check the source’s logs. The mirror keeps trying'],
   'target-unavailable': ['error', 'Check the target with "millrace cluster health"'],
   'target-denied': ['error', 'Give the mirror’s user the permissions that the manual lists for the target'],

@@ -6,6 +6,7 @@ import { MirrorState } from '../protocol/messages/mirrors.ts'
 import { Copier } from './copier.ts'
 import type { Cursor, FollowedTopic } from './cursor.ts'
 import { atSource, finding, findingsOf, findLateStart, MirrorError, throwIfAny } from './findings.ts'
+import { findHiddenGroups } from './hidden-groups.ts'
 import { findLateWrites } from './late-writes.ts'
 import {
   checkPositions,
@@ -33,7 +34,7 @@ import { findUnderMinIsr } from './under-min-isr.ts'
 const QUIET_MS = 2000
 const POLL_MS = 20
 /** The codes of the pre-switch notes that still apply after the switch. */
-const LASTING_NOTES = ['not-selected', 'config-left-out', 'jobs-may-repeat', 'group-moved']
+const LASTING_NOTES = ['not-selected', 'config-left-out', 'jobs-may-repeat', 'group-moved', 'groups-hidden']
 
 export interface SwitchOptions {
   readonly filter: TopicFilter
@@ -113,6 +114,8 @@ export class Switch {
     pushAll(findings, await this.#findActivity(ends))
     if (this.#topics.length > 0) pushAll(findings, await this.#checkState())
     pushAll(findings, await this.#checkPositions(ends))
+    if (this.#options.copiesPositions && this.#topics.length > 0 && !this.#linked.isSourceMillrace)
+      pushAll(findings, await findHiddenGroups(this.#sides))
     const partitions = this.#partitions.map((each, index) => ({
       ...each,
       sourceEndOffset: ends[index]!,

@@ -4,6 +4,7 @@ import type { TopicPartition } from '../client/cluster/topic-info.ts'
 import { MirrorState } from '../protocol/messages/mirrors.ts'
 import { compareRange, keysIn } from './compare-logs.ts'
 import { atSource, findExtraPartitions, finding, findingsOf } from './findings.ts'
+import { findHiddenGroups } from './hidden-groups.ts'
 import { findLateWrites } from './late-writes.ts'
 import { findLeftBehind, isWithoutCopy } from './left-behind.ts'
 import { mapConcurrently } from '../base/map-concurrently.ts'
@@ -97,6 +98,7 @@ export async function verifyMirror(
     const endOf = (topic: string, partition: number): number | null =>
       endByName.get(nameOf({ topic, partition })) ?? null
     pushAll(findings, await comparePositions(source.client, target.client, endOf, following, { signal }))
+    if (!seen.isSourceMillrace) pushAll(findings, await findHiddenGroups(sides))
   }
   if (isWhole) pushAll(findings, await copyState(sides, stateCopiers, seen.isSourceMillrace, 'compare'))
   return { partitions, findings }

@@ -8,6 +8,8 @@ import {
   UNKNOWN_POSITIONS,
   writePositions,
 } from '../../src/mirror/positions.ts'
+import { findHiddenGroups } from '../../src/mirror/hidden-groups.ts'
+import { Side } from '../../src/mirror/side.ts'
 import { simulate, startBroker } from '../../src/testing.ts'
 import { recordRequests } from '../support/record-requests.ts'
 
@@ -154,4 +156,25 @@ it('keeps copied positions from expiring, also while the source is unreachable',
       expect(await world.run(positionsOf(target, 'billing'))).toEqual([at(5)])
     }
   expect(await world.run(positionsOf(target, 'local'))).toEqual([])
+})
+
+it.each([
+  [[], []],
+  [['CLUSTER'], ['note groups-hidden positions']],
+  [['GROUP'], []],
+  [['GROUP', 'CLUSTER'], ['error groups-hidden positions']],
+])('reports that a listing may omit groups if these are denied: %j', async (denied, expected) => {
+  const settings = {
+    'authorizer.class.name': 'org.apache.kafka.metadata.authorizer.StandardAuthorizer',
+    'allow.everyone.if.no.acl.found': 'true',
+  }
+  const source = await start({ settings })
+  for (const resourceType of denied) {
+    const resourceName = resourceType === 'GROUP' ? '*' : 'kafka-cluster'
+    await source
+      .admin()
+      .createAcls([{ principal: 'User:alice', operation: 'ALL', resourceType, resourceName }])
+  }
+  const sides = { source: new Side(source), signal: new AbortController().signal }
+  expect(codesOf(await findHiddenGroups(sides))).toEqual(expected)
 })
