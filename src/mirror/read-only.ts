@@ -14,6 +14,7 @@ const ORDINARY = {
   term: 0,
   sourceTopicId: ZERO_UUID,
   isConsistent: false,
+  keepsAllRecords: false,
   cutMs: -1,
   partitions: [],
 }

@@ -90,5 +90,6 @@ export function newLink(seen: Survey, name: string, topicId: string, mode: LinkM
     ].slice(0, CLUSTER_IDS_MAX),
     sourceTopicId: seen.sourceTopics.get(name)!.topicId,
     successorTopicId: ZERO_UUID,
+    keepsAllRecords: false,
   }
 }

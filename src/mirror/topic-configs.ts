@@ -5,6 +5,7 @@ import { acceptConfigs, copyRuleOf, describeRefused } from '../metadata/copied-c
 import { sourceConfigsOf } from '../transfer/described-configs.ts'
 
 const MINIMUM = 'min.insync.replicas'
+const RETENTION = 'retention.ms'
 
 export interface ConfigPlan {
   /** The config changes for the target. A null value removes the config. */
@@ -22,10 +23,27 @@ export function tombstoneMsOf(source: readonly ConfigEntry[]): number {
   return Number({ ...inherited, ...own }['delete.retention.ms'] ?? Infinity)
 }
 
+export function compacts(entries: readonly ConfigEntry[]): boolean {
+  return entries.some(({ name, value }) => name === 'cleanup.policy' && value?.includes('compact') === true)
+}
+
+/** Whether the copy has a `retention.ms=-1` of its own, which a limit that the source only inherits would replace. */
+export function isUnlimitedOnlyAtTarget(
+  source: readonly ConfigEntry[],
+  target: readonly ConfigEntry[],
+): boolean {
+  const [theirs, ours] = [source, target].map((entries) => entries.find(({ name }) => name === RETENTION))
+  return (
+    ours?.source === 'topic' && ours.value === '-1' && theirs?.source !== 'topic' && theirs?.value !== '-1'
+  )
+}
+
+/** @param holdsDeadLetters - Whether a queue at the target has ended the topic's inherited retention, which must not return. */
 export function planConfigs(
   source: readonly ConfigEntry[],
   target: readonly ConfigEntry[],
   replicationFactor: number,
+  holdsDeadLetters = false,
 ): ConfigPlan {
   const current = new Map(target.map((entry) => [entry.name, entry]))
   const changes: [string, string | null][] = []
@@ -38,6 +56,7 @@ export function planConfigs(
     const [own, rule, value] = [current.get(name), copyRuleOf(name), values.get(name)]
     const [isSet, isOwnSet] = [origin === 'topic', own?.source === 'topic']
     if (value === undefined && accepted.refused.has(name)) continue
+    if (name === RETENTION && holdsDeadLetters) continue
     if (own === undefined || rule === undefined || rule === 'never') {
       if (isSet && name !== QUEUE_OWNER_CONFIG) leftOut.push(name)
     } else if (value === undefined) {
@@ -48,9 +67,7 @@ export function planConfigs(
       if (!isOwnSet && own.value !== value) changes.push([name, value])
     } else if (own.value !== value || (isSet && !isOwnSet)) changes.push([name, value])
   }
-  const isCompacted = [source, target].some((entries) =>
-    entries.some(({ name, value }) => name === 'cleanup.policy' && value?.includes('compact') === true),
-  )
+  const isCompacted = [source, target].some(compacts)
   const minimumIn = (entries: readonly ConfigEntry[]): number =>
     Number(entries.find(({ name }) => name === MINIMUM)?.value)
   const minimum = Number(new Map(changes).get(MINIMUM) ?? minimumIn(target))

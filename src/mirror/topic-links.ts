@@ -10,15 +10,17 @@ import type { ConfigEntry } from '../client/admin/admin-types.ts'
 import { ClientError } from '../client/client-error.ts'
 import type { MirrorFinding } from '../health/mirror-status.ts'
 import { MirrorState, NEW_MIRRORED_PARTITION } from '../protocol/messages/mirrors.ts'
+import { findDeadLetterTopics } from './config-queries.ts'
 import type { FollowedTopic } from './cursor.ts'
 import { atSource, failureAt, findExtraPartitions, finding } from './findings.ts'
 import { modeOfNew } from './link-mode.ts'
 import { findObstacle, findUnselected } from './link-obstacles.ts'
+import { MILLRACE_VERSION, UNCOMPACTED_COPIES_LEVEL } from '../metadata/features.ts'
 import { isCopy } from '../metadata/mirrored-topics.ts'
 import { withQueues } from './select-links.ts'
 import { partitionsOf, type Link, type Side, type Sides, type Topic } from './side.ts'
 import { newLink, survey, type Survey } from './survey.ts'
-import { planConfigs, tombstoneMsOf } from './topic-configs.ts'
+import { compacts, isUnlimitedOnlyAtTarget, planConfigs, tombstoneMsOf } from './topic-configs.ts'
 import { isSelected, type TopicFilter } from './topic-filter.ts'
 import { chooseReplicas, findFewerReplicas } from '../transfer/replicas.ts'
 
@@ -115,8 +117,10 @@ class LinkRound {
     const compacted = await this.#copyConfigs(existing, configs)
     const configured = existing.filter(({ name }) => compacted.has(name))
     const added = await this.#link(configured.filter(({ name }) => !links.has(name)))
+    const linked = configured.flatMap(({ name }) => links.get(name) ?? added.get(name) ?? [])
+    const updated = await this.#followCompaction(linked, configs)
     return configured.flatMap(({ name, partitionCount }) => {
-      const link = links.get(name) ?? added.get(name)
+      const link = updated.get(name) ?? links.get(name) ?? added.get(name)
       const tombstoneMs = tombstoneMsOf(configs.get(name)!)
       return link === undefined
         ? []
@@ -203,9 +207,13 @@ class LinkRound {
     const factors = new Map(listed.map(({ name, replicationFactor }) => [name, replicationFactor]))
     for (const { name, replicationFactor } of described)
       pushAll(this.#findings, findFewerReplicas(name, replicationFactor, factors.get(name) ?? Infinity))
+    const unlimited = described
+      .map(({ name }) => name)
+      .filter((name) => isUnlimitedOnlyAtTarget(wanted.get(name)!, current.get(name)!))
+    const deadLetters = await findDeadLetterTopics(target, unlimited, signal)
     const plans = described.map(({ name }) => ({
       name,
-      ...planConfigs(wanted.get(name)!, current.get(name)!, factors.get(name) ?? 1),
+      ...planConfigs(wanted.get(name)!, current.get(name)!, factors.get(name) ?? 1, deadLetters.has(name)),
     }))
     const alter = (part: 'changes' | 'tiering') => (some: typeof plans) =>
       target.admin.alterConfigs(
@@ -277,6 +285,36 @@ class LinkRound {
       for (const link of await target.enter(MirrorState.FOLLOWING, some, signal)) added.set(link.name, link)
     })
     return added
+  }
+
+  /**
+   * Tells the target's brokers which topics the source does not compact. A config of the target then cannot compact their copies, even
+   * while no mirror runs to set it back.
+   *
+   * @returns The links that have changed.
+   */
+  async #followCompaction(
+    links: readonly Link[],
+    configs: ReadonlyMap<string, readonly ConfigEntry[]>,
+  ): Promise<Map<string, Link>> {
+    const { target, signal } = this.#sides
+    const changes = links.flatMap((link) => {
+      const keepsAllRecords = !compacts(configs.get(link.name)!)
+      const isDue = link.state === MirrorState.FOLLOWING && link.keepsAllRecords !== keepsAllRecords
+      return isDue ? { ...link, keepsAllRecords } : []
+    })
+    const updated = new Map<string, Link>()
+    if (changes.length === 0 || this.#options.isDryRun === true) return updated
+    const features = await target.admin.describeFeatures({ signal })
+    const level = features.find(({ name }) => name === MILLRACE_VERSION)?.finalizedLevel ?? 0
+    if (level < UNCOMPACTED_COPIES_LEVEL) return updated
+    const failed = await bisect(changes, async (some) => {
+      for (const link of await target.changeLinks(some, signal)) updated.set(link.name, link)
+    })
+    // A cut or a command may have changed a link meanwhile. The next round repeats this change.
+    for (const [{ name }, error] of failed)
+      if (error.code !== 'INVALID_UPDATE_VERSION') this.#findings.push(failureAt('target', name, error))
+    return updated
   }
 
   async #describeConfigs(

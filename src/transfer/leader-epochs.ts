@@ -24,6 +24,7 @@ const RESTORED = {
   clusterIds: ['backup'],
   successorTopicId: ZERO_UUID,
   isConsistent: false,
+  keepsAllRecords: false,
 }
 
 interface RestoredTopic {

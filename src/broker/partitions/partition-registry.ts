@@ -594,9 +594,11 @@ export class PartitionRegistry {
       return
     }
     const names = delta.changedConfigs.flatMap(({ type, name }) => (type === TOPIC_RESOURCE ? name : []))
-    for (const id of delta.before.mirrors.keysChangedIn(delta.after.mirrors))
-      if (isCopy(delta.before.mirrors.get(id)) !== isCopy(delta.after.mirrors.get(id)))
+    for (const id of delta.before.mirrors.keysChangedIn(delta.after.mirrors)) {
+      const [before, after] = [delta.before.mirrors.get(id), delta.after.mirrors.get(id)]
+      if (isCopy(before) !== isCopy(after) || before?.keepsAllRecords !== after?.keepsAllRecords)
         names.push(this.#namesById.get(id) ?? '')
+    }
     for (const name of new Set([...names, ...topicsWithEndedMoves(delta.before, delta.after)])) {
       const served = this.#topics.get(name)
       if (served !== undefined) yield [name, served]
@@ -609,7 +611,9 @@ export class PartitionRegistry {
     )
     // Disable retention for a topic that a mirror copies from another cluster. It follows the source topic's log start offset instead.
     const mirror = image.mirrors.get(image.topicsByName.get(topic)?.id ?? '')
-    return isCopy(mirror) ? { ...config, retentionMs: -1, retentionBytes: -1 } : config
+    if (!isCopy(mirror)) return config
+    const minCompactionLagMs = mirror!.keepsAllRecords ? Infinity : config.minCompactionLagMs
+    return { ...config, retentionMs: -1, retentionBytes: -1, minCompactionLagMs }
   }
 }
 

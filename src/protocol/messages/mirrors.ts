@@ -86,6 +86,8 @@ export const mirrorShape = {
       sinceMs: int64(),
     }),
   ),
+  /** Whether the source does not compact the topic, so that its copy must not be compacted either. From feature level 10 on. */
+  keepsAllRecords: bool({ tag: OWN_TAG_FIRST }),
 }
 
 /** The mirror state of one topic. A partition that is not listed has the values of `NEW_MIRRORED_PARTITION`. */
