@@ -25,6 +25,7 @@ const TIERED = {
 }
 const QUICK = {
   'remote.log.storage.system.enable': 'true',
+  'remote.log.restore.point.retention.ms': '0',
   'remote.log.storage.timeout.ms': '2000',
   'remote.log.upload.max.delay.ms': '1000',
   'remote.log.manager.task.interval.ms': '100',

@@ -178,6 +178,9 @@ function load(sources: ConfigSources): { config: BrokerConfig; given: GivenSetti
   const config = {
     ...typed,
     ...topology,
+    // A bucket without a URL shares the broker's disk, so a deletion must free its space.
+    ...(typed.remoteUrl === '' &&
+      !given.has('remote.log.restore.point.retention.ms') && { restorePointRetentionMs: 0 }),
     addsIpv6Loopback: typed.ipv6Loopback === 'auto' ? !given.has('listeners') : typed.ipv6Loopback === 'true',
     given: entries,
     listenerOverrides: new Map(overrides.map(([name, { value }]) => [name.toLowerCase(), value])),

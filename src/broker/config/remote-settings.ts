@@ -90,8 +90,8 @@ export const remoteSettingsShape = {
   restorePointRetentionMs: numberConfig(
     'remote.log.restore.point.retention.ms',
     0,
-    '0',
-    'How long restore points, and the deleted records that they hold, stay in the bucket. Older ones are thinned. 0: only the newest two.',
+    '86400000',
+    'How long restore points, and the deleted records that they hold, stay in the bucket. Older ones are thinned. 0: only the newest two, which is the default without a URL.',
   ),
   remoteTaskIntervalMs: numberConfig(
     'remote.log.manager.task.interval.ms',

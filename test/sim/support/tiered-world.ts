@@ -19,6 +19,7 @@ export const TIERED = {
 const SETTINGS = {
   'remote.log.storage.system.enable': true,
   'remote.log.storage.url': BUCKET,
+  'remote.log.restore.point.retention.ms': 0,
   'remote.log.storage.timeout.ms': 1500,
   'remote.log.upload.max.delay.ms': DELAY_MS,
   'remote.log.manager.task.interval.ms': 100,
