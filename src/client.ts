@@ -119,6 +119,7 @@ export type {
   UpdateFeaturesOptions,
 } from './client/admin/admin-features.ts'
 export type {
+  BucketReleaseOptions,
   BucketRestoreOptions,
   BucketRestoreResult,
   RestorePointDescription,

@@ -46,13 +46,14 @@ export function restorePointsCommand(context: Context): Command {
     'release',
     'Delete what was kept of other histories, and topics that were not restored',
   )
+    .option('--retired <address...>', 'where this cluster or a copy ran before, and will never start again')
     .addOption(yesOption())
-    .action((options: ConfirmedOptions) =>
+    .action((options: ConfirmedOptions & { readonly retired?: string[] }) =>
       withClient(context, options, async (client) => {
         const effect =
           'This deletes the points that are kept for "branch" or "unrestored", and the records that only they hold. If this cluster is a copy, the original loses them too'
         await requireConfirmation(context, options, { action: 'release earlier generations', effect })
-        const points = await client.admin().releaseBucketHistory()
+        const points = await client.admin().releaseBucketHistory({ retired: options.retired })
         await print(options, points)
         await err.line(`Released ${counted(points.length, 'restore point')}`)
       }),

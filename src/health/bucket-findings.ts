@@ -70,7 +70,7 @@ export function findBucketNotes(logDirs: readonly LogDir[]): Omit<Finding, 'stat
   const branches = {
     message:
       'The bucket keeps everything from before a recovery, a conflict or a restore, including expired and deleted records',
-    advice: 'When you need none of it, run `millrace cluster restore-points release`',
+    advice: 'When no cluster needs any of it, run `millrace cluster restore-points release`',
     partitions: [],
   }
   return [

@@ -3,6 +3,7 @@ import { pause } from '../abortable-waits.ts'
 import { groupBy } from '../../base/group-by.ts'
 import { alterGroupOffsets } from './admin-group-offsets.ts'
 import { writeQueuePositions } from './admin-queues.ts'
+import { checkList } from '../check-options.ts'
 import { brokerError, ClientError } from '../client-error.ts'
 import { errorCode } from '../../protocol/errors.ts'
 import { BucketAction } from '../../protocol/messages/remote-logs.ts'
@@ -59,6 +60,14 @@ export interface BucketRestoreOptions extends AdminOptions {
   readonly validateOnly?: boolean | undefined
 }
 
+export interface BucketReleaseOptions extends AdminOptions {
+  /**
+   * A `host:port` of each other place where this cluster, or a copy of its disks, has run and will never start again. The error of a
+   * release names them. A cluster that does start there has lost its records in the bucket.
+   */
+  readonly retired?: readonly string[] | undefined
+}
+
 export interface BucketRestoreResult {
   readonly url: string
   /** The time of the restore point. Everything that was committed before it is restored, unless `completeToMs` says otherwise. */
@@ -113,15 +122,18 @@ export async function manageBucket(
   requests: AdminRequests,
   action: keyof typeof BucketAction,
   pointId: string,
-  options: AdminOptions,
+  options: BucketReleaseOptions,
 ): Promise<RestorePointDescription[]> {
   const attempted =
     action === 'CLAIM' ? 'Cannot claim the bucket' : `Cannot ${action.toLowerCase()} restore points`
+  const { retired = [] } = options
+  checkList(attempted, retired, 'old-1:9092')
   const call = { ...options, timeoutMs: options.timeoutMs ?? RESTORE_TIMEOUT_MS }
   const response = await requests.change('ManageBucket', attempted, call, (timeoutMs) => ({
     action: BucketAction[action],
     pointId,
     timeoutMs,
+    retired,
   }))
   checkOutcome(attempted, response.errorCode, response.errorMessage)
   return response.points.map((point) => ({

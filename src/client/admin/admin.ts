@@ -93,7 +93,12 @@ import { isRequested } from '../validate-only.ts'
 import type { Cluster } from '../cluster/cluster.ts'
 import type { TopicPartition } from '../cluster/topic-info.ts'
 import type { OffsetToCommit } from '../cluster/commit-types.ts'
-import type { BucketRestoreOptions, BucketRestoreResult, RestorePointDescription } from './admin-bucket.ts'
+import type {
+  BucketReleaseOptions,
+  BucketRestoreOptions,
+  BucketRestoreResult,
+  RestorePointDescription,
+} from './admin-bucket.ts'
 import { loadModule } from '../../base/module-loads.ts'
 
 // These modules are loaded on first use. Applications rarely need them, so they stay out of the startup code of a web page or
@@ -841,11 +846,12 @@ export class Admin {
 
   /**
    * Deletes what earlier generations of the cluster (earlier periods of ownership of the bucket) have left in the bucket:
-   * diverged histories, and topics that were not restored. It fails while a cluster with a copy of the same disks runs on one of them.
+   * diverged histories, and topics that were not restored. It fails while a cluster with a copy of the same disks runs on one of them,
+   * and if one ran at an address that `retired` does not name.
    *
    * @returns The restore points of those generations.
    */
-  async releaseBucketHistory(options: AdminOptions = {}): Promise<RestorePointDescription[]> {
+  async releaseBucketHistory(options: BucketReleaseOptions = {}): Promise<RestorePointDescription[]> {
     return (await loadBucket()).manageBucket(
       this.#checked('releaseBucketHistory', options),
       'RELEASE',

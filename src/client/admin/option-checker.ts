@@ -103,7 +103,7 @@ const METHODS: { readonly [Method in keyof Admin]: Row<OptionsOf<Method>> } = {
   pinRestorePoint: COMMON,
   unpinRestorePoint: COMMON,
   claimBucket: COMMON,
-  releaseBucketHistory: COMMON,
+  releaseBucketHistory: { ...COMMON, retired: true },
   restoreFromBucket: RESTORE,
   drainBroker: VALIDATING,
   planBalance: BALANCE,

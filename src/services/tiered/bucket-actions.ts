@@ -16,6 +16,7 @@ import { readHeartbeat, writeMarker } from './store/ownership.ts'
 import { branchKey } from './store/restore-points.ts'
 import { REHEARSAL, type BucketKeeper } from './bucket-keeper.ts'
 import { silenceMsFor, type Bucket } from './bucket.ts'
+import { describeSite, namesOf } from './site.ts'
 
 const PINS_MAX = 100
 
@@ -58,7 +59,7 @@ async function list(parts: ActionParts): Promise<Described> {
 
 async function change(
   parts: ActionParts,
-  { action, pointId }: Request,
+  { action, pointId, retired }: Request,
   hasRival: boolean,
 ): Promise<Described> {
   const { bucket, keeper } = parts
@@ -78,7 +79,7 @@ async function change(
       'Cannot release earlier generations: another cluster with a copy of the same disks is running, and needs their records. Stop it permanently, or release nothing',
     )
   const found = await keeper.sweeper.catalog.read()
-  if (action === BucketAction.RELEASE) return release(parts, found)
+  if (action === BucketAction.RELEASE) return release(parts, found, retired)
   if (action !== BucketAction.PIN && action !== BucketAction.UNPIN)
     throw invalid(`Cannot manage the bucket: action ${action} is unknown`)
   return setPin(parts, found, pointId, action === BucketAction.PIN)
@@ -121,12 +122,14 @@ async function setPin(parts: ActionParts, found: Points, id: string, isPinned: b
  * Removes the branch markers, which protect the objects of earlier owners from deletion. Also removes the restore points that are
  * kept only for such a marker, or for topics that were never restored. Later cleanups (sweeps) delete their objects.
  */
-async function release({ bucket, controller, keeper }: ActionParts, found: Points): Promise<Described> {
+async function release(parts: ActionParts, found: Points, retired: readonly string[]): Promise<Described> {
+  const { bucket, controller, keeper } = parts
   const { generation } = controller.image.bucketClaim!
   if (!found.points.some((point) => point.generation === generation && point.summary !== null))
     throw invalid(
       'Cannot release earlier generations: this one has no restore point yet. Run "millrace cluster restore-point" first',
     )
+  await checkRetired(parts, found, retired)
   const kept = findKept({ ...found, branches: [] }, await keeper.keepRules(generation))
   const released = found.points.filter(
     (point) => point.generation < generation && (kept.get(point.key) ?? 'unrestored') === 'unrestored',
@@ -136,6 +139,30 @@ async function release({ bucket, controller, keeper }: ActionParts, found: Point
   keeper.sweeper.keepsBranches = false
   keeper.sweeper.listAll()
   return released.map((point) => describeOne(point, null))
+}
+
+/**
+ * A cluster that ran elsewhere may only be stopped, and then needs the objects of its generation. Nothing in the bucket tells that
+ * from a move, so the operator must name each such cluster as retired.
+ */
+async function checkRetired(
+  { controller, keeper }: ActionParts,
+  { points, branches }: Points,
+  retired: readonly string[],
+): Promise<void> {
+  const end = Math.min(controller.image.bucketClaim!.generation - 1, branches.at(-1) ?? 0)
+  const branched = points.filter(({ generation, summary }) => generation <= end && summary !== null)
+  const unnamed = new Map<string, string>()
+  for (const { key } of new Map(branched.map((point) => [point.generation, point])).values()) {
+    const site = await keeper.bucketLease.findOtherSite(key)
+    if (site !== null && !namesOf(site).some((name) => retired.includes(name)))
+      unnamed.set(describeSite(site), namesOf(site)[0]!)
+  }
+  if (unnamed.size === 0) return
+  const flag = `--retired ${[...new Set([...retired, ...unnamed.values()])].join(' ')}`
+  throw invalid(
+    `Cannot release earlier generations: they ran at ${[...unnamed.keys()].join(' and ')}, and a cluster that is only stopped there would lose its records. On a copy, release nothing. If no cluster will start there again, pass ${flag}`,
+  )
 }
 
 async function describe(

@@ -200,6 +200,7 @@ export class BucketKeeper {
         ...this.#parts,
         clock,
         generation,
+        site: this.bucketLease.storedSite,
         previous,
         isWanted,
         nextTick: () => (isWanted() ? this.bucketLease.advance(generation) : Promise.resolve(null)),

@@ -124,6 +124,27 @@ export class BucketLease {
     )
   }
 
+  /** The site that heartbeats and restore points record. Until a move is ruled out, the next controller must still find the earlier one. */
+  get storedSite(): Site {
+    const { earlierSite } = this.#run
+    return earlierSite ? toStoredSite(earlierSite) : this.#site()
+  }
+
+  /**
+   * Where the cluster ran that stored a point, if that was this cluster or a copy of its disks, and elsewhere.
+   * @throws {ObjectStoreError}
+   */
+  async findOtherSite(pointKey: string): Promise<EarlierSite | null> {
+    const { config, controller, bucket } = this.#parts
+    if (config.remoteUrl === '') return null
+    const point = await readRestorePoint(bucket.store, pointKey)
+    const image = imageOf(point, `${bucket.store.url}/${pointKey}`)
+    if (image.bucketClaim?.ownerId !== controller.image.bucketClaim?.ownerId) return null
+    const site =
+      point.site === null ? { addresses: addressesOf(image.brokers.values()) } : fromStoredSite(point.site)
+    return hasMoved(site, this.#site(site)) ? site : null
+  }
+
   /**
    * Call it before an operator's request removes anything from a bucket whose standing is `owner`.
    * @throws {ObjectStoreError} If this cluster has moved, and has not begun its own generation yet.
@@ -294,7 +315,6 @@ export class BucketLease {
     const { clock, random } = this.#env
     const { unguarded, periodMs } = this.#parts.bucket
     const timestampMs = Math.floor(clock.wallTimeMs())
-    const { earlierSite } = this.#run
     return writeHeartbeat(
       unguarded,
       {
@@ -302,8 +322,7 @@ export class BucketLease {
         timestampMs,
         periodMs,
         place: placeOf(claim),
-        // Until a move is ruled out, the next controller must still find the earlier site.
-        site: earlierSite ? toStoredSite(earlierSite) : this.#site(),
+        site: this.storedSite,
       },
       key,
     )

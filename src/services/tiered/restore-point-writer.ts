@@ -17,7 +17,7 @@ import {
 import type { RequestOf, ResponseOf } from '../../protocol/apis.ts'
 import { restorePointKey } from './store/layout.ts'
 import { unlessLost } from './store/object-format.ts'
-import { placeOf } from './store/ownership.ts'
+import { placeOf, type Site } from './store/ownership.ts'
 import {
   listRestorePoints,
   readRestorePoint,
@@ -50,6 +50,7 @@ export interface WriterParts extends RetentionParts {
   /** Resolves with null if the broker does not respond. */
   readonly poll: (brokerId: number, request: RequestOf<'PollUploads'>) => Promise<Poll | null>
   readonly generation: number
+  readonly site: Site
   readonly previous: StoredPoint | null
   /** Commits a record, which proves that this controller is still active. */
   readonly nextTick: () => Promise<Tick | null>
@@ -130,6 +131,7 @@ export async function storeRestorePoint(parts: WriterParts): Promise<StoredPoint
     clusterId,
     metadataOffset: image.endOffset,
     metadata,
+    site: parts.site,
     topicDefaults: Object.entries(defaults).map(([name, value]) => ({ name, value })),
     ...content,
   })

@@ -67,6 +67,16 @@ export function addressesOf(brokers: Iterable<BrokerImage>): Address[] {
   )
 }
 
+/** The addresses by which an operator can name a site. */
+export function namesOf({ addresses }: EarlierSite): string[] {
+  return addresses.map(({ host, port }) => `${host || 'localhost'}:${port}`)
+}
+
+export function describeSite(site: EarlierSite): string {
+  const details = 'machine' in site ? [site.namespace, site.machine, site.directory].filter(Boolean) : []
+  return namesOf(site)[0]! + (details.length === 0 ? '' : ` (${details.join(', ')})`)
+}
+
 export function hasNode({ addresses }: EarlierSite, id: number): boolean {
   return addresses.some(({ nodeId }) => nodeId === id)
 }

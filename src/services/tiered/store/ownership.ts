@@ -27,7 +27,7 @@ export const historyShape = { generation: int32(), runId: uuid(), tick: int64() 
 /** A position in a cluster's history. Objects that were written below feature level 4 have none. */
 export type HistoryPosition = Infer<{ readonly shape: typeof historyShape }>
 
-const siteShape = {
+export const siteShape = {
   // The active controller, and where it runs.
   nodeId: int32(),
   machine: string(),

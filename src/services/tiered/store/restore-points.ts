@@ -26,7 +26,7 @@ import {
   type RestorePointName,
 } from './layout.ts'
 import { corruptObject, encodeObject, FORMAT, readObject } from './object-format.ts'
-import { historyShape, writeMarker } from './ownership.ts'
+import { historyShape, siteShape, writeMarker } from './ownership.ts'
 
 const RestorePointObject = message('RestorePoint', FORMAT, {
   clusterId: string(),
@@ -49,6 +49,8 @@ const RestorePointObject = message('RestorePoint', FORMAT, {
   ),
   // The controller's default values for the topic configs that a restore keeps; from feature level 5 on.
   topicDefaults: array(struct({ name: string(), value: string() }), { tag: OWN_TAG_FIRST + 2 }),
+  // Where the cluster ran; from release 0.9.0 on.
+  site: struct(siteShape, { tag: OWN_TAG_FIRST + 3, nullable: '0+', fallback: null }),
 })
 
 export type RestorePoint = Infer<typeof RestorePointObject>

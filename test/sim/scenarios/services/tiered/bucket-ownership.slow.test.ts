@@ -413,7 +413,8 @@ it.each(seeds)('O5: no mix of faults deletes what a cluster or a kept point need
       if (running.length > 0)
         await expect(world.run(world.admin.releaseBucketHistory()), 'O9').rejects.toThrow('is running')
       for (const { node } of running.splice(0)) node.crash()
-      await world.run(world.admin.releaseBucketHistory())
+      const retired = range(1, copyCount + 1).map((number) => `copy${number}:9092`)
+      await world.run(world.admin.releaseBucketHistory({ retired }))
     },
     async copyOfThePast() {
       const name = `past${++copyCount}-`

@@ -2,10 +2,17 @@
 import { expect, it } from 'vitest'
 import { countRecoveries } from '../../../../../src/controller/recovered-image.ts'
 import { readHeartbeat, writeHeartbeat } from '../../../../../src/services/tiered/store/ownership.ts'
+import {
+  listRestorePoints,
+  readRestorePoint,
+  writeRestorePoint,
+} from '../../../../../src/services/tiered/store/restore-points.ts'
+import { PORT } from '../../../support/sim-cluster.ts'
 import { BUCKET, DELAY_MS, range, TIERED, TieredWorld } from '../../../support/tiered-world.ts'
 
 const SINGLE = { 'default.replication.factor': 1, 'min.insync.replicas': 1 }
 const point = (world, admin = world.admin) => world.run(admin.createRestorePoint({ timeoutMs: 40_000 }))
+const addressOf = (cluster) => `${cluster.host(1).name}:${PORT}`
 
 const HEARTBEATS = {
   'as it was left': async () => undefined,
@@ -13,6 +20,10 @@ const HEARTBEATS = {
   async 'from 0.8.0'(world) {
     const store = world.cluster.simulation.env('editor').openObjectStore({ url: BUCKET })
     await world.run(writeHeartbeat(store, { ...(await world.run(readHeartbeat(store))), site: null }))
+    for (const { key } of (await world.run(listRestorePoints(store))).names) {
+      const saved = await world.run(readRestorePoint(store, key))
+      await world.run(writeRestorePoint(store, key, { ...saved, site: null }))
+    }
   },
 }
 
@@ -28,9 +39,10 @@ async function stoppedWorld(heartbeat, brokers = 1) {
   await world.produce('t', 30, 40)
   await point(world)
   await cluster.pass(DELAY_MS)
+  const original = cluster.image
   await world.run(Promise.all(cluster.hosts.map((host) => cluster.end(host, 'close'))))
   await HEARTBEATS[heartbeat](world)
-  return { world, pinned }
+  return { world, pinned, original }
 }
 
 it.each(Object.keys(HEARTBEATS))(
@@ -64,6 +76,23 @@ it.each(Object.keys(HEARTBEATS))(
   },
 )
 
+it.each(Object.keys(HEARTBEATS))(
+  'O9: releases nothing of a stopped original that is not named, heartbeat %s',
+  async (heartbeat) => {
+    const { world, original } = await stoppedWorld(heartbeat)
+    const { cluster } = world
+    const copy = await world.startOther('copy', cluster.host(1).node.disk.backUp())
+    await world.run(copy.admin.deleteTopics(['t']))
+    await point(world, copy.admin)
+    const release = (options) => world.run(copy.admin.releaseBucketHistory(options))
+    for (const options of [{}, { retired: [`copy:${PORT}`] }])
+      await expect(release(options), 'O9').rejects.toThrow(new RegExp(`--retired .*${addressOf(cluster)}`))
+    await cluster.pass(10 * DELAY_MS)
+    expect(await world.findMissing([original]), 'O9').toEqual([])
+    expect(await release({ retired: [addressOf(cluster)] })).not.toEqual([])
+  },
+)
+
 it('O9: releases nothing before a running original has seen the claim of its copy', async () => {
   const { world } = await stoppedWorld('as it was left')
   const { cluster } = world
@@ -89,7 +118,10 @@ it('O9: releases nothing while the original runs, even after the copy has claime
   await cluster.pass(10 * DELAY_MS)
   await world.run(copy.admin.claimBucket())
   await point(world, copy.admin)
-  const release = () => world.run(copy.admin.releaseBucketHistory().catch(({ message }) => message))
+  const release = () =>
+    world.run(
+      copy.admin.releaseBucketHistory({ retired: [addressOf(cluster)] }).catch(({ message }) => message),
+    )
   expect(await release()).toContain('another cluster with a copy of the same disks is running')
   await cluster.pass(20 * DELAY_MS)
   world.check()
