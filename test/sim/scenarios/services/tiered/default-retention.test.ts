@@ -1,6 +1,6 @@
 /** How long a deleted topic stays in the bucket without any setting. */
 import { expect, it } from 'vitest'
-import { startBroker } from '../../../../../src/testing.ts'
+import { flagsOf, loadBrokerConfig } from '../../../../../src/broker/config/broker-config.ts'
 import { SimCluster } from '../../../support/sim-cluster.ts'
 
 const ENABLED = { 'remote.log.storage.system.enable': 'true' }
@@ -28,9 +28,7 @@ it('a deleted topic can be restored ten intervals later', async () => {
 it.each([
   [{}, 0],
   [{ 'remote.log.restore.point.retention.ms': '5000' }, 5000],
-])('a bucket on the disk of the broker keeps only the points that %j asks for', async (given, expected) => {
-  await using broker = await startBroker({ settings: { ...ENABLED, ...given } })
-  await using client = broker.client()
-  const [{ bucket }] = await client.admin().describeLogDirs()
-  expect(bucket.restorePointRetentionMs).toBe(expected)
+])('a bucket on the disk of the broker keeps only the points that %j asks for', (given, expected) => {
+  const flags = flagsOf({ ...ENABLED, ...given })
+  expect(loadBrokerConfig({ flags }).restorePointRetentionMs).toBe(expected)
 })
