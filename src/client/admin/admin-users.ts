@@ -44,8 +44,9 @@ const USER_OPTIONS = { mechanism: true, timeoutMs: true, signal: true } as const
 
 export async function listUsers(requests: AdminRequests, options: AdminOptions): Promise<UserDescription[]> {
   const attempted = 'Cannot list users'
+  // An empty list means all users, as null does. But if Kafka denies a request with null, it sends no more responses on that connection.
   const response = await requests.ask('DescribeUserScramCredentials', attempted, options, () => ({
-    users: null,
+    users: [],
   }))
   const failed = [response, ...response.results].find(({ errorCode }) => errorCode !== 0)
   if (failed !== undefined) throw brokerError(attempted, failed.errorCode, failed.errorMessage)

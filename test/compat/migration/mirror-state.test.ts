@@ -2,7 +2,9 @@
 import { describe, expect, it, onTestFinished } from 'vitest'
 import { stateCopiers } from '../../../src/transfer/state/copiers.ts'
 import { Client } from '../../../src/index.ts'
+import { findHiddenGroups } from '../../../src/mirror/hidden-groups.ts'
 import { findActiveGroups, readPositions, writePositions } from '../../../src/mirror/positions.ts'
+import { Side } from '../../../src/mirror/side.ts'
 import { startBroker } from '../../../src/testing.ts'
 import { AUTHORIZER } from '../../broker/authorization/support.ts'
 import { overridesOf } from '../../cli/backup/support.ts'
@@ -83,3 +85,28 @@ describe.each([
       .toEqual([[['users'], ['a']], {}])
   })
 })
+
+it.skipIf(kafkaMissing !== null)(
+  'learns what Kafka denies to a user without rights on the cluster',
+  async () => {
+    const kafka = await startKafka({ settings: { ...AUTHORIZER, 'allow.everyone.if.no.acl.found': 'true' } })
+    onTestFinished(() => kafka.stop())
+    await using source = new Client({ bootstrap: kafka.bootstrap[0], requestTimeoutMs: 10_000 })
+    const admin = source.admin()
+    await admin.createTopics([{ name: 'orders', partitions: 1 }])
+    await admin.alterGroupOffsets('billing', [at(0)], { timeoutMs: 60_000 })
+    await admin.createAcls([
+      { ...acl('*'), resourceType: 'GROUP' },
+      {
+        ...acl('kafka-cluster'),
+        resourceType: 'CLUSTER',
+        principal: 'User:ANONYMOUS',
+        operation: 'CLUSTER_ACTION',
+      },
+    ])
+    await expect.poll(() => admin.listGroups(), PATIENTLY).toEqual([])
+    await expect(admin.listUsers()).rejects.toMatchObject({ code: 'CLUSTER_AUTHORIZATION_FAILED' })
+    const sides = { source: new Side(source), signal: new AbortController().signal }
+    expect(await findHiddenGroups(sides)).toMatchObject([{ code: 'groups-hidden', severity: 'error' }])
+  },
+)
