@@ -106,7 +106,8 @@ function openFollower({ registry: remote }: FollowOptions): Follower {
         ...passed.findings,
         ...listOmitted(contents),
       ]
-      if (isCopy && highestId === 0 && round.cutTopics === undefined) await createRegistry(round)
+      // A cut does not wait for the creation of the target's registry.
+      if (isCopy && (round.cutTopics === undefined || sign !== null)) await reserveIds(round, highestId)
       const requestCount = contents.versions.length + REQUESTS_PER_SUBJECT * contents.subjects.length
       if (isCopy && failure === undefined)
         last.store(sign, findings, remote === null ? Infinity : requestCount / REQUESTS_PER_ROUND)
@@ -146,16 +147,21 @@ function checkCut({ cutTopics }: Round, incomplete: readonly string[]): void {
 }
 
 /**
- * Creates the target's registry topic in advance by reserving ID 1. A failover writes to that topic, which cannot be created while a
- * broker is down. A schema can still be imported under the reserved ID.
+ * Moves the target's next ID away from the source's. A schema that is registered at the target would otherwise take the ID of the
+ * source's next one, and be used to decode its records. A schema can still be imported under a reserved ID.
+ *
+ * A target that is far below the source stays there, so that mirrors in both directions do not drive each other's IDs up.
+ *
+ * This also creates the target's registry topic in advance. A failover writes to it, and it cannot be created while a broker is down.
  */
-async function createRegistry({ target, signal }: Round): Promise<void> {
-  await target
-    .schemas()
-    .import(
-      { highestId: 1, settings: {}, subjects: [], versions: [] },
-      { signal, timeoutMs: CREATION_TIMEOUT_MS },
-    )
+async function reserveIds({ target, signal }: Round, issuedId: number): Promise<void> {
+  const registry = target.schemas()
+  if (Math.abs((await readHighestId(registry, true, signal)) - issuedId) >= IDS.step / 2) return
+  const highestId = Math.min(issuedId + IDS.step, Math.ceil((issuedId + IDS.max) / 2))
+  await registry.import(
+    { highestId, settings: {}, subjects: [], versions: [] },
+    { signal, timeoutMs: CREATION_TIMEOUT_MS },
+  )
 }
 
 async function pass(

@@ -338,6 +338,28 @@ it('copies a registry by its URL, keeps deleted schemas readable, and follows a 
   expect(await target.schemas().register('new', record('fresh'))).toBe(200_001)
 })
 
+it('gives a schema that is registered at the target no ID that the source issues later', async () => {
+  const [source, target] = await Promise.all([start(), start()])
+  const [forth, back] = [
+    mirror(source, target, { only: ['schemas'] }),
+    mirror(target, source, { only: ['schemas'] }),
+  ]
+  for (const round of [1, 2]) {
+    await forth.copy()
+    await target.schemas().register(`report-${round}`, record(`Report${round}`))
+    const id = await source.schemas().register(`orders-${round}`, record(`Order${round}`))
+    expect(await forth.copy()).toEqual([])
+    expect((await target.schemas().getSchema(id)).schema).toContain(`Order${round}`)
+  }
+  // Mirrors in both directions do not drive each other's IDs up.
+  const highestIds = []
+  for (let round = 0; round < 3; round++) {
+    for (const each of [back, forth]) await each.copy()
+    highestIds.push((await target.schemas().export()).highestId)
+  }
+  expect(highestIds[2]).toBe(highestIds[1])
+})
+
 it('creates the registry that a failover needs, and still copies the first schema', async () => {
   const [source, target] = await pair({})
   const { copy } = mirror(source, target)

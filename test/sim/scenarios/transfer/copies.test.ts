@@ -423,7 +423,9 @@ describe('a mirror', () => {
     const { east, west } = world
     const [source, target] = [east, west].map((cluster) => world.client(cluster).schemas())
     await follow(world, { isConsistent: true })
-    await world.run(target.register('own-value', { schema: schemaOf('cents') }))
+    const { highestId, versions } = await world.run(source.export())
+    const own = { ...versions[0], subject: 'own-value', id: highestId + 1, schema: schemaOf('cents') }
+    await world.run(target.import({ highestId: own.id, settings: {}, subjects: [], versions: [own] }))
     await world.run(source.register(subject, { schema: schemaOf('account') }))
     await world.send(east, 'orders', ['new'])
     await world.pass(ROUND_MS)
