@@ -120,8 +120,9 @@ export async function snapshotCluster(
   // Start the backup over if it would be incomplete. Only a queue's state can be missing at this point, and its partition has a
   // leader again by now, so another attempt may succeed.
   if (omissions.length > 0 && options.allowPartial !== true) throw new CutLost(omissions[0])
-  const denied = point.positions.flatMap((each) => each.denied.map(({ item }) => item))
-  if (denied.length > 0) omissions.push(`this user may not read the positions of ${someNames(denied)}`)
+  const denied = point.positions.flatMap((each) => each.denied.map(({ item }) => item.slice('group '.length)))
+  if (denied.length > 0)
+    omissions.push(`this user may not read the positions of the groups ${someNames(denied)}`)
   const positions = point.positions.flatMap(({ groups }) => groups)
   const { clusterId } = await admin.describeCluster(call)
   const described = names.length === 0 ? [] : await admin.describeTopics(names, call)

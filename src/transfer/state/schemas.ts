@@ -94,6 +94,9 @@ function openFollower({ registry: remote }: FollowOptions): Follower {
       if (round.cutTopics !== undefined && failure !== undefined) throw failure
       highestId = contents.highestId
       if (isCopy) await storeContinuation(round, IDS, highestId)
+      // A cut does not wait for the creation of a registry that it does not need.
+      if (isCopy && (round.cutTopics === undefined || sign !== null || highestId > 0))
+        await reserveIds(round, contents)
       // Record the copied schemas separately for each external registry, because what was copied from one registry proves nothing
       // about another.
       const suffix =
@@ -106,8 +109,6 @@ function openFollower({ registry: remote }: FollowOptions): Follower {
         ...passed.findings,
         ...listOmitted(contents),
       ]
-      // A cut does not wait for the creation of the target's registry.
-      if (isCopy && (round.cutTopics === undefined || sign !== null)) await reserveIds(round, highestId)
       const requestCount = contents.versions.length + REQUESTS_PER_SUBJECT * contents.subjects.length
       if (isCopy && failure === undefined)
         last.store(sign, findings, remote === null ? Infinity : requestCount / REQUESTS_PER_ROUND)
@@ -154,9 +155,17 @@ function checkCut({ cutTopics }: Round, incomplete: readonly string[]): void {
  *
  * This also creates the target's registry topic in advance. A failover writes to it, and it cannot be created while a broker is down.
  */
-async function reserveIds({ target, signal }: Round, issuedId: number): Promise<void> {
+async function reserveIds(
+  { target, signal }: Round,
+  { highestId: issuedId, versions }: SchemaExport,
+): Promise<void> {
   const registry = target.schemas()
-  if (Math.abs((await readHighestId(registry, true, signal)) - issuedId) >= IDS.step / 2) return
+  // Count the versions that are about to be copied, so that no registration can come between them and the reservation.
+  const ownId = versions.reduce(
+    (max, { id }) => Math.max(max, id),
+    await readHighestId(registry, true, signal),
+  )
+  if (Math.abs(ownId - issuedId) >= IDS.step / 2) return
   const highestId = Math.min(issuedId + IDS.step, Math.ceil((issuedId + IDS.max) / 2))
   await registry.import(
     { highestId, settings: {}, subjects: [], versions: [] },
