@@ -126,7 +126,6 @@ jobs:
 
 remoteStorage:
   # s3://bucket/prefix, or file:///directory on a volume that all pods share. Setting it turns tiered storage on.
-  # To keep a day of restore points, as recommended, add remote.log.restore.point.retention.ms: '86400000' to `settings`.
   url: ''
   # For a store other than AWS.
   endpoint: ''

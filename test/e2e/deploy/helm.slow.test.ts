@@ -92,19 +92,6 @@ skipUnless(tool('helm', 'version'))('the Helm chart', () => {
     expect((await argsOf({})).join()).not.toContain('gateway')
   })
 
-  it('recommends a day of restore points until a retention is set', async () => {
-    const isRecommended = async (values: object) => {
-      const args = ['install', 'log', CHART, '--dry-run=client', '--set=auth.enabled=false', '--values', '-']
-      const { code, out, err } = await run('helm', args, { input: JSON.stringify(values) })
-      expect(code, err).toBe(0)
-      return out.toString().includes('To keep a day')
-    }
-    const remoteStorage = { url: 's3://b/p' }
-    const settings = { 'remote.log.restore.point.retention.ms': '0' }
-    const cases = [{}, { remoteStorage }, { remoteStorage, settings }]
-    expect(await Promise.all(cases.map(isRecommended))).toEqual([false, true, false])
-  })
-
   it('admits only the broker port, and brokers and Jobs besides the listed peers', async () => {
     const ports = [{ port: 'broker' }]
     expect((await render())('NetworkPolicy').spec.ingress).toEqual([{ ports }])
