@@ -508,7 +508,6 @@ export class GroupConsumer<K = RecordBytes | null, V = RecordBytes | null> {
       progress: this.#progress,
       ...this.#handoverPorts(),
       reconnect: () => this.#reconnect(),
-      failedBefore: this.#failedRecord,
       onRunFailed: (record: ConsumerRecord<K, V>) => (this.#failedRecord = record),
       groupMetadata: () => this.groupMetadata(),
       onReleased: (inFlight: InFlightWork) => this.#workEnded(inFlight.workId),

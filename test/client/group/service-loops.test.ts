@@ -2,7 +2,7 @@
 import { tracingChannel } from 'node:diagnostics_channel'
 import { describe, expect, it, onTestFinished } from 'vitest'
 import { DeserializerPending } from '../../../src/client/deserializer-pending.ts'
-import { text } from '../../../src/index.ts'
+import { json, text } from '../../../src/index.ts'
 import { repeat, startScene, untilAborted } from './service-scene.ts'
 
 /** Each returns the reader, and a function that runs a handler on it. */
@@ -465,4 +465,26 @@ describe('a deserializer that returns a promise', () => {
     await scene.world.run(table.ready())
     expect([await table.get('1'), table.size]).toEqual([1, 1])
   })
+})
+
+it.each([
+  ['a handler that throws', '"bad"'],
+  ['a record that cannot be read', '{'],
+])('transform keeps the output of earlier records when a seek skips %s', async (_, bad) => {
+  await using scene = await startScene({ t: 1, out: 1 })
+  const { world } = scene
+  await scene.send(['"a"', '"b"', bad, '"c"'])
+  const client = world.client('a')
+  const consumer = scene.member({ commit: 'manual', value: json() }, client)
+  const producer = client.producer({ transactionalId: 'a' })
+  const handler = ({ value }) => {
+    if (value === 'bad') throw new Error('declined')
+    return { topic: 'out', value }
+  }
+  const error = await world.run(consumer.transform(producer, handler).catch((thrown) => thrown))
+  const failed = consumer.failedRecord ?? error
+  consumer.seek(failed, failed.offset + 1)
+  void consumer.transform(producer, handler)
+  await world.clock.advance(2_000)
+  expect((await scene.read('out')).map(({ value }) => value)).toEqual(['a', 'b', 'c'])
 })

@@ -6,6 +6,7 @@
  * - A partition is not revoked while a transaction includes its records. If the partition is lost instead, the
  *   transaction aborts.
  * - After an abort, each partition is read again from its first record in that transaction.
+ * - The loop reports a failed or unreadable record only after the records before it are committed, so a seek past it skips no other.
  * - After a commit with an unknown outcome, nothing is read until the outcome is known.
  *
  * Output is normally sent as soon as the handler returns it. The broker's transaction timeout starts at the first send,
@@ -63,8 +64,6 @@ interface TransformPorts<K, V> extends HandoverPorts {
   readonly cluster: Cluster
   readonly engine: Consumer<K, V>
   readonly progress: Progress
-  /** The record whose handler ended the previous loop with an error, or null. */
-  readonly failedBefore: ConsumerRecord<K, V> | null
   groupMetadata(): GroupMetadata
   /** Retries joining the group, if the member stopped because the client had never reached a broker. */
   reconnect(): void
@@ -85,6 +84,13 @@ interface InputRange {
   readonly lost: AbortSignal
   readonly firstOffset: number
   nextOffset: number
+}
+
+/** What ends the loop once its round is committed. */
+interface Failure<K, V> {
+  readonly error: unknown
+  /** Null if the record could not be read. */
+  readonly record: ConsumerRecord<K, V> | null
 }
 
 const ATTEMPTED = 'Cannot transform records'
@@ -110,13 +116,6 @@ export class TransformLoop<K, V, OutK, OutV> {
   readonly #intervalMs: number
   readonly #signal: AbortSignal | undefined
   readonly #handover: Handover
-  /**
-   * The record whose handler made the previous `transform` or `run` fail. If the handler fails on that record again,
-   * the whole transaction aborts, including the output of earlier records. To keep that output, a round that already
-   * has records ends just before this record. The next round then handles it.
-   */
-  #previousFailure: ConsumerRecord<K, V> | null
-  #failed: ConsumerRecord<K, V> | null = null
   readonly #inputs = new Map<TopicPartitionState, InputRange>()
   /** Transactions that start before this time, on the monotonic clock, send their output only after all their records are handled. */
   #holdBackUntilMs = -Infinity
@@ -141,7 +140,6 @@ export class TransformLoop<K, V, OutK, OutV> {
     })
     ports.handlers.reset(drainTimeoutOf(options))
     this.#ports = ports
-    this.#previousFailure = ports.failedBefore
     this.#producer = producer
     this.#handler = handler
     this.#intervalMs = wholeNumber('commitIntervalMs', options.commitIntervalMs ?? 100, 1)
@@ -201,8 +199,9 @@ export class TransformLoop<K, V, OutK, OutV> {
     await abortable(this.#producer.initTransactions(), ATTEMPTED, this.#handover.stopSignal)
     this.#ports.reconnect()
     const transaction = await this.#producer.beginTransaction()
+    let failure: Failure<K, V> | null
     try {
-      await this.#process(transaction)
+      failure = await this.#process(transaction)
       const offsets = this.#offsets()
       void transaction.sendOffsets(this.#ports.groupMetadata(), offsets)
       await this.#commit(transaction)
@@ -223,11 +222,17 @@ export class TransformLoop<K, V, OutK, OutV> {
       }
       this.#inputs.clear()
     }
+    if (failure === null) return
+    if (failure.record !== null) this.#ports.onRunFailed(failure.record)
+    throw failure.error
   }
 
-  async #process(transaction: Transaction<OutK, OutV>): Promise<void> {
+  async #process(transaction: Transaction<OutK, OutV>): Promise<Failure<K, V> | null> {
     const { cluster, engine, progress } = this.#ports
-    if (this.#handover.isStopping) return
+    if (this.#handover.isStopping) return null
+    let failure: Failure<K, V> | null = null
+    /** Whether a handler's output is being added. An error then aborts, because the transaction may have a part of that output. */
+    let isAdding = false as boolean
     const startMs = cluster.ports.clock.monotonicMs()
     const held: ProducerRecord<OutK, OutV>[] | null = startMs < this.#holdBackUntilMs ? [] : null
     let heldBytes = 0
@@ -241,6 +246,7 @@ export class TransformLoop<K, V, OutK, OutV> {
         const output = await this.#handler(record, context)
         isUnfinished = !call.isFinishing()
         if (isUnfinished || output === null || output === undefined) return
+        isAdding = true
         if (held === null) lastSend = isList(output) ? transaction.sendAll(output) : transaction.send(output)
         else
           for (const one of isList(output) ? output : [output]) {
@@ -249,6 +255,7 @@ export class TransformLoop<K, V, OutK, OutV> {
             heldBytes += RECORD_BYTES + sizeOf(captured?.keyPayload) + sizeOf(captured?.valuePayload)
             if (captured?.validation) heldBytes += UNKNOWN_BYTES
           }
+        isAdding = false
       },
     )
     const interval = new AbortController()
@@ -258,27 +265,21 @@ export class TransformLoop<K, V, OutK, OutV> {
       for await (const record of engine.records({ signal: interval.signal })) {
         const owned = progress.get(record)
         if (owned === null) continue
-        if (this.#inputs.size > 0 && isSameRecord(record, this.#previousFailure) && !owned.isRevoking) {
-          this.#previousFailure = null
-          engine.seek(owned, record.offset)
-          break
-        }
-        const range = this.#hold(owned, record.offset)
+        const { offset } = record
+        const range = this.#hold(owned, offset)
         if (range === null) continue
         call = this.#handover.beginCall(owned)
         this.#isInHandler = true
         try {
           await handle(record, call.createContext())
         } catch (thrown) {
+          if (isAdding) throw thrown
           isUnfinished = true
           if (
             !isCausedByAbort(call.takeSignal(), thrown) &&
             !isCausedByAbort(this.#handover.stopSignal, thrown)
-          ) {
-            this.#failed = record
-            this.#ports.onRunFailed(record)
-            throw thrown
-          }
+          )
+            failure = { error: thrown, record }
         } finally {
           call.end()
           this.#isInHandler = false
@@ -286,23 +287,27 @@ export class TransformLoop<K, V, OutK, OutV> {
         }
         if (isUnfinished) {
           // The round still commits the earlier records, unless a partition was lost.
-          if (!owned.isRevoking && !engine.isClosed) engine.seek(owned, record.offset)
+          if (owned.isRevoking || engine.isClosed) break
+          engine.seek(owned, offset)
+          if (failure !== null) engine.defer(owned, offset)
           break
         }
-        range.nextOffset = record.offset + 1
+        range.nextOffset = offset + 1
         if (heldBytes >= HELD_BYTES_MAX) break
         // If the producer's buffer is full, wait for the last send. If that send fails, end the round without throwing:
         // the transaction's commit will throw the error.
         if (held === null && this.#producer.isBackedUp) await lastSend.catch(() => interval.abort())
       }
     } catch (error) {
-      if (!isAbortOf(interval.signal, error)) throw error
+      if (!isAdding && isUnreadable(error)) failure = { error, record: null }
+      else if (!isAbortOf(interval.signal, error)) throw error
     } finally {
       cancelTimer()
       removeListener()
     }
     if (held !== null && held.length > 0) void transaction.sendAll(held)
     this.#noteDuration(startMs, held !== null)
+    return failure
   }
 
   #noteDuration(startMs: number, isHoldingBack: boolean): void {
@@ -384,9 +389,6 @@ export class TransformLoop<K, V, OutK, OutV> {
     if (engine.isClosed) return
     for (const [owned, { firstOffset }] of this.#inputs)
       if (!owned.isRevoking) engine.seek(owned, firstOffset)
-    const failed = this.#failed
-    if (failed !== null && this.#ports.progress.get(failed)?.isRevoking === false)
-      engine.defer(failed, failed.offset)
   }
 
   async #backOff(attempt: number, error: TransactionError): Promise<void> {
@@ -398,10 +400,9 @@ export class TransformLoop<K, V, OutK, OutV> {
   }
 }
 
-function isSameRecord(record: ConsumerRecord<unknown, unknown>, other: typeof record | null): boolean {
-  return (
-    record.offset === other?.offset && record.partition === other.partition && record.topic === other.topic
-  )
+/** Whether the consumer has stopped at a position that the application can skip, and the records before it remain valid. */
+function isUnreadable(error: unknown): boolean {
+  return error instanceof ClientError && error.offset !== undefined && error.code !== 'CLIENT_LOG_TRUNCATED'
 }
 
 function isRetriable(error: unknown, kind: TransactionError['kind']): error is TransactionError {
