@@ -70,6 +70,7 @@ import {
   noteOrigin,
   noteRequest,
   offsetsToCommit,
+  passFailed,
 } from './commits/processed-offset.ts'
 import { CallOutcomes } from './failures/call-outcomes.ts'
 import { Handover, type HandoverPorts } from './handover/handover.ts'
@@ -590,7 +591,7 @@ export class GroupConsumer<K = RecordBytes | null, V = RecordBytes | null> {
   }
 
   /**
-   * Moves a partition's position and discards its prefetched records.
+   * Moves a partition's position and discards its prefetched records. A seek to the offset after `failedRecord` skips no older record.
    *
    * @throws {ClientError} `CLIENT_BAD_ARGUMENT` if it is not assigned; `CLIENT_CLOSED`.
    */
@@ -598,6 +599,7 @@ export class GroupConsumer<K = RecordBytes | null, V = RecordBytes | null> {
     this.#checkOpen()
     checkStart(to)
     const owned = this.#owned(partition, 'seek')
+    if (typeof to === 'number' && this.#isFailed(owned, to - 1) && passFailed(owned, to - 1)) return
     this.#engine.seek(partition, to)
     this.#progress.seek(owned, typeof to === 'number' ? to : null)
     this.#removeFinished([owned])
@@ -745,10 +747,15 @@ export class GroupConsumer<K = RecordBytes | null, V = RecordBytes | null> {
   }
 
   /** Whether an explicit commit need not wait. After a run has failed, the application may skip the failed record if it is the oldest. */
-  #mayPass({ topic, partition, offset, owned }: OwnedOffset): boolean {
+  #mayPass({ offset, owned }: OwnedOffset): boolean {
+    return (
+      this.#looksAhead !== true || (this.#isFailed(owned, offset - 1) && owned.processedOffset === offset - 1)
+    )
+  }
+
+  #isFailed({ topic, partition }: TopicPartition, offset: number): boolean {
     const failed = this.#failedRecord
-    const isFailed = failed?.topic === topic && failed.partition === partition && failed.offset === offset - 1
-    return this.#looksAhead !== true || (isFailed && owned.processedOffset === failed.offset)
+    return failed?.topic === topic && failed.partition === partition && failed.offset === offset
   }
 
   #noteLoop(looksAhead: boolean): void {

@@ -488,3 +488,24 @@ it.each([
   await world.clock.advance(2_000)
   expect((await scene.read('out')).map(({ value }) => value)).toEqual(['a', 'b', 'c'])
 })
+
+it.each([['aaab'], ['aaabc']])(
+  'a seek past the record that failed a run with orderByKey skips only that record (%s)',
+  async (keys) => {
+    await using scene = await startScene({ t: 1 })
+    await scene.sendKeys([...keys])
+    const consumer = scene.member()
+    const handled = []
+    const handler = async ({ offset }) => {
+      await scene.sleep(offset === 3 ? 5 : 10)
+      if (offset === 3) throw new Error('declined')
+      handled.push(offset)
+    }
+    await expect(scene.world.run(consumer.run(handler, { orderByKey: true }))).rejects.toThrow('declined')
+    consumer.seek(consumer.failedRecord, 4)
+    void consumer.run(handler, { orderByKey: true })
+    await scene.world.clock.advance(3_000)
+    expect(handled.toSorted()).toEqual([0, 1, 2, 4].slice(0, keys.length - 1))
+    expect(await scene.committed()).toBe(keys.length)
+  },
+)

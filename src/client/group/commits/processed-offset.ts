@@ -149,6 +149,21 @@ export function noteFinished(owned: TopicPartitionState, nextOffset: number): vo
   owned.processedOffset = Math.max(nextOffset, owned.manualCommitOffset)
 }
 
+/**
+ * Counts the record that has ended a run as finished, if older records are unfinished. A seek past it would skip those too.
+ * Returns false if there are none.
+ */
+export function passFailed(owned: TopicPartitionState, offset: number): boolean {
+  const { finished, processedOffset, window } = owned
+  if (window !== null || finished === null || offset >= finished.endOffset) return false
+  if (processedOffset === null || processedOffset >= offset) return false
+  owned.finished = {
+    ...finished,
+    unfinished: new Set([...finished.unfinished].filter((one) => one !== offset)),
+  }
+  return true
+}
+
 /** Applies a seek by the application. @param offset - The target; null if it has not been resolved to an offset yet. */
 export function noteSeek(owned: TopicPartitionState, offset: number | null): void {
   if (offset === null || offset < (owned.processedOffset ?? Infinity)) owned.rewindCount++

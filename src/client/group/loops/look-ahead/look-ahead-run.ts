@@ -240,7 +240,7 @@ export class LookAheadRun<K, V> {
     } else {
       const nowMs = clock.monotonicMs()
       if (overdueId !== 0 && retries !== null) this.#timedOut.add(entries, nowMs, handlerTimeoutMs)
-      if (step.kind === 'reject') entries[0]!.window.failedOffset = entries[0]!.offset
+      if (step.kind === 'reject') entries[0]!.window.noteFailed(entries[0]!)
       if (step.kind === 'wait') call.failureCount++
       for (const entry of entries) {
         // Even without a backoff, other records get their turn before a retry.

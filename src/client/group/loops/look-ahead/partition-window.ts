@@ -94,7 +94,7 @@ export class PartitionWindow<K, V> implements TakenRecords, WindowProgress {
   /** Whether a seek, an offset reset or the loss of the partition has made the records obsolete. */
   isStale = false
   /** The offset of the record whose failure has ended the run, or null. */
-  failedOffset: number | null = null
+  #failedOffset: number | null = null
   readonly #ports: WindowPorts<K, V>
   /** For each block of memory, how many groups of decoded records (`Part`) with unfinished records still use it. */
   readonly #blocks = new Map<Block, number>()
@@ -265,6 +265,12 @@ export class PartitionWindow<K, V> implements TakenRecords, WindowProgress {
     return nextOffset
   }
 
+  /** Notes a record whose failure ends the run. Behind unfinished records it is listed as unfinished, so that `passFailed` finds it. */
+  noteFailed(entry: Entry<K, V>): void {
+    this.#failedOffset = entry.offset
+    if (entry !== this.#oldest) this.#finishedEndOffset = Math.max(this.#finishedEndOffset, entry.offset + 1)
+  }
+
   findFinished(): FinishedRecords | null {
     if (this.isStale) return null
     const earlier = this.owned.finished
@@ -402,7 +408,7 @@ export class PartitionWindow<K, V> implements TakenRecords, WindowProgress {
     this.#addBytes(-this.heldBytes)
     this.#checkHold()
     const isRewound = oldest !== null && !this.isStale && ports.rewind(this.owned, oldest.offset)
-    if (isRewound && this.failedOffset !== null) this.partition.deferral.begin(this.failedOffset)
+    if (isRewound && this.#failedOffset !== null) this.partition.deferral.begin(this.#failedOffset)
     ports.progress.endDraining(this.owned)
     ports.onEnded(this)
     ports.onChanged()
