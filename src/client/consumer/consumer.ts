@@ -601,8 +601,13 @@ export class Consumer<K = RecordBytes | null, V = RecordBytes | null> {
 
   #maySkip(partition: AssignedPartition, bad: BadRecord): boolean {
     const error = this.#badRecords.takeFailure(partition, bad)
-    if (error === null)
-      return this.#badRecords.maySkip(partition, bad, this.loopPolicy ?? this.#config.onDeserializeError)
+    if (error === null) {
+      const policy = this.loopPolicy ?? this.#config.onDeserializeError
+      // A dead letter that a pattern reads back is stored already, and must not stop the other topics.
+      const isOwn = typeof policy === 'object' && policy.deadLetterTopic === partition.topic
+      const isStored = isOwn && (this.#member ?? this.#topics).isMatched(partition.topic)
+      return this.#badRecords.maySkip(partition, bad, isStored ? 'skip' : policy)
+    }
     if (!this.retriesCopies) throw error
     this.#cluster.ports.logger.warn(
       'Cannot store a dead letter; its partition waits, and the copy is repeated',

@@ -44,6 +44,11 @@ export class TopicMatcher {
     return [...this.#selection.names, ...this.#matched]
   }
 
+  /** Whether only a pattern selects the topic. */
+  isMatched(topic: string): boolean {
+    return this.#matched.has(topic)
+  }
+
   get needsStart(): boolean {
     return this.#selection.patterns.length > 0 && this.#polling === null
   }

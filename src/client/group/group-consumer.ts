@@ -154,6 +154,7 @@ export class GroupConsumer<K = RecordBytes | null, V = RecordBytes | null> {
   #isSubscribed = false
   /** The topics that are subscribed by name instead of by pattern. */
   #topics: readonly string[] = []
+  readonly #isMatched = (topic: string): boolean => !this.#topics.includes(topic)
   #isSettled = false
   #readyWaiters: { resolve: () => void; reject: (error: Error) => void }[] = []
   #failure: Error | null = null
@@ -205,7 +206,7 @@ export class GroupConsumer<K = RecordBytes | null, V = RecordBytes | null> {
         const finished = this.#progress.get(chunk)?.finished ?? null
         return finished !== null && hasFinished(finished, offset, chunk.epochs) === true
       },
-      isMatched: (topic) => !this.#topics.includes(topic),
+      isMatched: this.#isMatched,
     })
     // Start with an empty assignment, so that loops wait until the group assigns partitions.
     this.#engine.assign([])
@@ -408,7 +409,8 @@ export class GroupConsumer<K = RecordBytes | null, V = RecordBytes | null> {
     this.#checkNotTransforming()
     const config = given as GroupRunConfig<K, V>
     const { retry } = config
-    const retries = retry === null ? null : new RetryPolicy<K, V>(cluster.ports, this.group, retry)
+    const retries =
+      retry === null ? null : new RetryPolicy<K, V>(cluster.ports, this.group, retry, this.#isMatched)
     const handover = new Handover(this.#handoverPorts(), options.signal)
     const ports: LookAheadRunPorts<K, V> = {
       ...this.#handoverPorts(),

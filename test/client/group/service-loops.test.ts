@@ -509,3 +509,25 @@ it.each([['aaab'], ['aaabc']])(
     expect(await scene.committed()).toBe(keys.length)
   },
 )
+
+it.each([
+  ['fails', '"bad"', {}],
+  ['fails with orderByKey', '"bad"', { orderByKey: true }],
+  ['cannot be read', '{', {}],
+])('run passes its own dead letter that a pattern selects and that %s', async (_, bad, options) => {
+  await using scene = await startScene({ t: 1, 't-dead': 1 })
+  await scene.send([bad])
+  const consumer = scene.member({ topics: { pattern: 't.*' }, value: json() })
+  const handled = []
+  const running = consumer.run(
+    ({ value }) => {
+      if (value === 'bad') throw new Error('declined')
+      handled.push(value)
+    },
+    { deadLetterTopic: 't-dead', deliveryLimit: 2, onError: () => undefined, ...options },
+  )
+  await scene.world.run(Promise.race([running, scene.sleep(20_000)]))
+  await scene.send(['"good"'])
+  await scene.world.run(() => handled.length === 1)
+  expect(await scene.read('t-dead')).toHaveLength(1)
+})

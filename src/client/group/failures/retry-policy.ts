@@ -54,8 +54,16 @@ export class RetryPolicy<K, V> {
   readonly #ports: Cluster['ports']
   readonly #group: string
   readonly #config: RetryConfig<K, V>
+  readonly #isMatched: (topic: string) => boolean
 
-  constructor(ports: Cluster['ports'], group: string, config: RetryConfig<K, V>) {
+  /** @param isMatched - Whether only a pattern selects the topic. */
+  constructor(
+    ports: Cluster['ports'],
+    group: string,
+    config: RetryConfig<K, V>,
+    isMatched: (topic: string) => boolean,
+  ) {
+    this.#isMatched = isMatched
     this.#ports = ports
     this.#group = group
     this.#config = config
@@ -115,6 +123,7 @@ export class RetryPolicy<K, V> {
     record: ConsumerRecord<K, V>,
     write: (cause: CopyCause, topic: string) => Promise<ClientError | null>,
   ): Promise<NextStep> {
+    if (record.topic === this.#config.deadLetterTopic) return { kind: 'pass' }
     if (failure.copy === null) {
       failure.copy = 'pending'
       const writing = write(failure, this.#topicFor(record)!).then((error) => {
@@ -133,16 +142,21 @@ export class RetryPolicy<K, V> {
   }
 
   #limitFor(record: ConsumerRecord<K, V>): number {
-    return this.#config.deliveryLimit ?? (this.#topicFor(record) === null ? Infinity : DELIVERY_LIMIT)
+    const { deliveryLimit, deadLetterTopic } = this.#config
+    return (
+      deliveryLimit ??
+      (deadLetterTopic === null || deadLetterTopic === record.topic ? Infinity : DELIVERY_LIMIT)
+    )
   }
 
   /**
    * The dead-letter topic for a record, or null. It is null for a record that was read from the dead-letter topic
-   * itself, because its copy would be read and copied again endlessly.
+   * itself, because its copy would be read and copied again endlessly. If only a pattern selects that topic, the record
+   * counts as its own copy instead. One dead letter would otherwise stop the member at every start.
    */
   #topicFor({ topic }: ConsumerRecord<K, V>): string | null {
     const { deadLetterTopic } = this.#config
-    return deadLetterTopic === topic ? null : deadLetterTopic
+    return deadLetterTopic === topic && !this.#isMatched(topic) ? null : deadLetterTopic
   }
 
   /**
