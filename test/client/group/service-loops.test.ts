@@ -531,3 +531,18 @@ it.each([
   await scene.world.run(() => handled.length === 1)
   expect(await scene.read('t-dead')).toHaveLength(1)
 })
+
+it.each([[undefined], [500]])(
+  'pipeTo ends after a stop although its destination never completes a write (drainTimeoutMs: %s)',
+  async (drainTimeoutMs) => {
+    await using scene = await startScene({ t: 1 })
+    await scene.send(['a'])
+    const stop = new AbortController()
+    const stalled = new WritableStream({ write: () => new Promise(() => stop.abort()) })
+    const piping = scene.member().pipeTo(stalled, { signal: stop.signal, drainTimeoutMs })
+    await expect(scene.world.run(piping, { limitMs: 9_000 })).rejects.toMatchObject({
+      code: 'CLIENT_TIMED_OUT',
+    })
+    expect(await scene.committed()).toBe(0)
+  },
+)
