@@ -134,6 +134,9 @@ export class GroupConsumer<K = RecordBytes | null, V = RecordBytes | null> {
   readonly #slice: TimeSlice
   readonly #idle: IdleTimer
   readonly #handlers: RunningHandlers
+  readonly #listeners: RunningHandlers
+  /** Ends the wait for the running rebalance listener. */
+  #releaseListener = (): void => undefined
   readonly #deadlines: HandlerDeadlines
   readonly #staleCommits: StaleHandlerCommits
   readonly #windows = new Map<string, PartitionWindow<unknown, unknown>>()
@@ -188,6 +191,7 @@ export class GroupConsumer<K = RecordBytes | null, V = RecordBytes | null> {
       [...cluster.groupRequests].some((isPending) => isPending()),
     )
     this.#handlers = new RunningHandlers(cluster, config.group)
+    this.#listeners = new RunningHandlers(cluster, config.group)
     this.#deadlines = new HandlerDeadlines(cluster.ports.clock, config.handlerTimeoutMs)
     this.#staleCommits = new StaleHandlerCommits(cluster.ports.logger, config.group, !config.isAuto)
     this.#hasDeserializePolicy = options.onDeserializeError !== undefined
@@ -651,12 +655,13 @@ export class GroupConsumer<K = RecordBytes | null, V = RecordBytes | null> {
    */
   close(): Promise<void> {
     this.#closed ??= this.#close()
-    return this.#handlers.isEmpty ? this.#closed : this.drain().then(() => this.#closed!)
+    const isIdle = this.#handlers.isEmpty && this.#listeners.isEmpty
+    return isIdle ? this.#closed : this.drain().then(() => this.#closed!)
   }
 
-  /** @internal Whether handlers are running or may still start. */
+  /** @internal Whether handlers or rebalance listeners are running, or handlers may still start. */
   get hasHandlers(): boolean {
-    return this.#runCount > 0 || this.#isTransforming || !this.#handlers.isEmpty
+    return this.#runCount > 0 || this.#isTransforming || !this.#handlers.isEmpty || !this.#listeners.isEmpty
   }
 
   /**
@@ -664,6 +669,11 @@ export class GroupConsumer<K = RecordBytes | null, V = RecordBytes | null> {
    */
   async drain(): Promise<void> {
     this.#closed ??= this.#close()
+    if (!this.#listeners.isEmpty) {
+      // A listener that awaits `close()` cannot return before it, so the rebalance goes on without that listener.
+      await this.#listeners.excludeCaller()
+      if (this.#listeners.hasOnlyCallers) this.#releaseListener()
+    }
     if (this.#handlers.isEmpty) return
     await this.#handlers.excludeCaller()
     await this.#handlers.drain()
@@ -683,8 +693,8 @@ export class GroupConsumer<K = RecordBytes | null, V = RecordBytes | null> {
     const { ports } = this.#cluster
     const endMs = ports.clock.monotonicMs() + this.#config.handlerTimeoutMs
     try {
-      // Limit the final revocation to `handlerTimeoutMs`. A listener that never returns, or that awaits this `close`
-      // call, must not keep the member in its group.
+      // Limit the final revocation to `handlerTimeoutMs`. A listener that never returns
+      // must not keep the member in its group.
       await settledBy(
         ports.clock,
         endMs,
@@ -831,7 +841,12 @@ export class GroupConsumer<K = RecordBytes | null, V = RecordBytes | null> {
   async #callListener(what: keyof GroupListener, partitions: readonly TopicPartition[]): Promise<void> {
     const workId = this.#progress.beginListener()
     try {
-      await this.#config.listener[what]?.(partitions)
+      const { listener } = this.#config
+      if (listener[what] !== undefined)
+        await new Promise<unknown>((resolve, reject) => {
+          this.#releaseListener = () => resolve(undefined)
+          this.#listeners.run(() => listener[what]?.(partitions)).then(resolve, reject)
+        })
     } finally {
       this.#progress.endListener(workId)
       this.#workEnded(workId)

@@ -546,3 +546,22 @@ it.each([[undefined], [500]])(
     expect(await scene.committed()).toBe(0)
   },
 )
+
+it.each([
+  ['onAssigned', 'client'],
+  ['onAssigned', 'consumer'],
+  ['onRevoked', 'client'],
+])('%s may await the close() of its %s', async (listener, closed) => {
+  await using scene = await startScene({ t: 2 })
+  const { world } = scene
+  const client = world.client('a')
+  let isClosed = false
+  const close = async () => {
+    await { client, consumer }[closed].close()
+    isClosed = true
+  }
+  const consumer = scene.member({ [listener]: close }, client)
+  await world.run(() => consumer.assignment.length === 2 || isClosed)
+  scene.member({}, world.client('b'))
+  await world.run(() => isClosed, { limitMs: 15_000 })
+})

@@ -58,6 +58,11 @@ export class RunningHandlers {
     return this.#busy.size === 0
   }
 
+  /** Whether all running handlers, and at least one, are known to be awaiting `close()`. */
+  get hasOnlyCallers(): boolean {
+    return !this.isEmpty && this.#excluded.size === this.#busy.size
+  }
+
   /** How long `close()` waits for handlers, in ms. */
   get closeWaitMs(): number {
     return this.drainTimeoutMs ?? this.defaultWaitMs
