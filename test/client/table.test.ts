@@ -146,3 +146,14 @@ it('fails when the promise of onChange rejects', async () => {
   await cluster.pass(1000)
   expect(() => table.get('a')).toThrow('the database is down')
 })
+
+it('does not call itself ready with the rows of a topic that was recreated', async () => {
+  const { cluster, app, run, send } = await start(1)
+  await send('old', '1')
+  const table = app.table({ topic: 't' })
+  await run(table.ready())
+  const admin = cluster.client('admin').admin()
+  await run(admin.deleteTopics(['t']))
+  await run(admin.createTopics([{ name: 't', partitions: 1, replicationFactor: 3 }]))
+  await expect(run(table.ready())).rejects.toMatchObject({ code: 'CLIENT_LOG_TRUNCATED' })
+})

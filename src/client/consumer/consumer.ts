@@ -261,6 +261,14 @@ export class Consumer<K = RecordBytes | null, V = RecordBytes | null> {
     return this.#closing.signal.aborted
   }
 
+  /** @internal Whether the metadata shows another topic than the one that was read. The next fetch decides what follows. */
+  get isTopicInDoubt(): boolean {
+    return this.#partitions.some(
+      ({ topic, topicId }) =>
+        topicId !== null && topicId !== (this.#cluster.findTopic(topic)?.topicId ?? topicId),
+    )
+  }
+
   /** The assigned partitions. */
   get assignment(): readonly TopicPartition[] {
     return this.#partitions.map(({ topic, partition }) => ({ topic, partition }))

@@ -232,6 +232,11 @@ export class Table<K = string, V = ConsumedBytes> {
       const deadlineMs = this.#cluster.ports.clock.monotonicMs() + timeoutMs
       await this.#within(deadlineMs, options, this.#findStart(partition, deadlineMs))
     }
+    // An offset of a recreated topic says nothing about the rows of the deleted one.
+    if (this.#consumer.isTopicInDoubt) {
+      const deadlineMs = this.#cluster.ports.clock.monotonicMs() + timeoutMs
+      await this.#within(deadlineMs, options, this.#whenTopicConfirmed(deadlineMs))
+    }
     this.signal.throwIfAborted()
     await this.#offsets.wait(partition, nextOffset, timeoutMs, options.signal)
   }
@@ -348,6 +353,13 @@ export class Table<K = string, V = ConsumedBytes> {
       throw badArgument(`Cannot wait for ${topic}-${partition}: the topic has no such partition`)
     const startOffset = this.#consumer.originOf({ topic, partition })?.offset ?? 0
     if (this.#offsets.get(partition) < startOffset) this.#offsets.advance(partition, startOffset)
+  }
+
+  async #whenTopicConfirmed(deadlineMs: number): Promise<void> {
+    const { clock } = this.#cluster.ports
+    // Outlast the deadline, so that the caller times out first.
+    while (this.#consumer.isTopicInDoubt && clock.monotonicMs() <= deadlineMs + RETRY_MS)
+      await pause(clock, RETRY_MS, 'Cannot read the table', this.signal)
   }
 
   async #within<T>(deadlineMs: number, { signal }: TableWaitOptions, lookUp: Promise<T>): Promise<T> {
