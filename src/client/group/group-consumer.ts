@@ -472,8 +472,7 @@ export class GroupConsumer<K = RecordBytes | null, V = RecordBytes | null> {
    * Writes records to a Node `Writable` or a Web `WritableStream`, and commits only those whose write has completed.
    * Piping stops when the signal is aborted, or when the consumer or the destination closes.
    *
-   * @throws The error of the destination or of `map`; that record is delivered again. `CLIENT_TIMED_OUT` if a write outlasts a stop's
-   *   `drainTimeoutMs`. Otherwise as `run`.
+   * @throws The error of the destination or of `map`; that record is delivered again. Otherwise as `run`.
    */
   pipeTo(destination: PipeDestination, options: PipeOptions<K, V> = {}): Promise<void> {
     return pipeRecords(

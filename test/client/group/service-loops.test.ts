@@ -540,9 +540,8 @@ it.each([[undefined], [500]])(
     const stop = new AbortController()
     const stalled = new WritableStream({ write: () => new Promise(() => stop.abort()) })
     const piping = scene.member().pipeTo(stalled, { signal: stop.signal, drainTimeoutMs })
-    await expect(scene.world.run(piping, { limitMs: 9_000 })).rejects.toMatchObject({
-      code: 'CLIENT_TIMED_OUT',
-    })
+    await scene.world.run(piping, { limitMs: 9_000 })
+    expect(scene.events('client.drain_timeout')).toHaveLength(1)
     expect(await scene.committed()).toBe(0)
   },
 )

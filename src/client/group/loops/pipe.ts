@@ -29,7 +29,7 @@ export interface PipeOptions<K, V> {
   readonly concurrency?: number | undefined
   /** Stops piping after the pending writes. `pipeTo` then resolves. */
   readonly signal?: AbortSignal | undefined
-  /** How long a stop waits for pending writes, in ms. `pipeTo` then rejects with `CLIENT_TIMED_OUT`. Default 5,000. */
+  /** How long a stop waits for pending writes, in ms. The destination then ends in the background. Default 5,000. */
   readonly drainTimeoutMs?: number | undefined
 }
 
@@ -88,11 +88,6 @@ export async function pipeRecords<K, V>(
     if (isStalled && end) writer.close().then(release, release)
     else release()
   }
-  if (isStalled)
-    throw new ClientError(
-      'CLIENT_TIMED_OUT',
-      'Cannot stop piping: a write has not completed within drainTimeoutMs, so its record may be delivered again. Check the destination, or raise that option',
-    )
 }
 
 function writerOf(destination: PipeDestination, isMapped: boolean): StreamWriter {
