@@ -239,6 +239,8 @@ export class ShareSession {
   #lostAfterMs = Infinity
   /** Whether the last fetch that failed or acquired records took that long, or as long as a lock. The link may just be slow. */
   #wasLate = false
+  /** Whether the last fetch that could acquire records has brought some, and took as long as a lock. */
+  #acquiresLate = false
   #idleWaitMs = IDLE_WAIT_MS
   /** Whether the plan of the fetch that may be waiting still fits the worker. */
   #isPlanCurrent: () => boolean = () => true
@@ -589,7 +591,7 @@ export class ShareSession {
     // fetch was late too, because a slow link would then start nothing. Kafka would count the return as an attempt.
     const tookMs = cluster.ports.clock.monotonicMs() - sentMs
     const isLate = tookMs >= response.acquisitionLockTimeoutMs
-    const isStale = isLate && !this.#wasLate && response.backlog >= 0
+    const isStale = isLate && !this.#acquiresLate && response.backlog >= 0
     // Decode all records first. The handlers then get them in one turn, and can start with the last attempts.
     const decoded = new Map<string, Acquired>()
     for (const [key, result] of results) {
@@ -618,6 +620,7 @@ export class ShareSession {
     const isIdle = this.#yields && !this.#isProductive && failure === null && tookMs >= IDLE_WAIT_MS
     this.#idleWaitMs = Math.max(IDLE_WAIT_MS, isIdle ? Math.min(2 * this.#idleWaitMs, longWaitMs) : 0)
     if (this.#isProductive) this.#wasLate = isLate || tookMs >= this.#lostAfterMs
+    if (maxRecords > 0 && assigned.size > 0) this.#acquiresLate = isLate && this.#isProductive
     this.#hasBacklog = this.#isProductive && acquiredCount >= maxRecords
     this.#hasProbes = response.backlog >= 0
     const has = (bit: number): boolean => this.#hasProbes && (response.backlog & bit) !== 0

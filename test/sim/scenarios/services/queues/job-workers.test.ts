@@ -1,5 +1,6 @@
 /** A worker of `client.jobs`: a job's own attempts, postponements, changes while it runs, and its waits. */
 import { afterEach, describe, expect, it, vi } from 'vitest'
+import { ClientError } from '../../../../../src/client/client-error.ts'
 import { ReadyLink } from '../../../../../src/client/cluster/broker-link.ts'
 import { RetryError } from '../../../../../src/index.ts'
 import { QueueWorld } from '../../../support/queue-world.ts'
@@ -207,6 +208,40 @@ describe('a worker that stalls beyond its lock', () => {
     expect(await get('n')).toMatchObject({ state: 'cancelled' })
     expect(ran).not.toContain('before')
   })
+
+  it.each(['a lost fetch', 'another stall'])(
+    'starts no job that it fetched before, also after %s',
+    async (cause) => {
+      const { world, jobs, work, add, busyFor } = await start({ queue: { lockDurationMs: 15_000 } })
+      const { request } = ReadyLink.prototype
+      let disturb = null
+      vi.spyOn(ReadyLink.prototype, 'request').mockImplementation(async function (api, ...rest) {
+        const response = await request.call(this, api, ...rest)
+        const now =
+          api === 'ShareFetch' &&
+          response.responses.some(({ partitions }) => partitions[0].acquiredRecords.length > 0)
+            ? disturb
+            : null
+        if (now === null) return response
+        disturb = null
+        await busyFor(16_000)
+        if (now === 'a lost fetch') throw new ClientError('CLIENT_TIMED_OUT', 'lost', { retriable: true })
+        return response
+      })
+      const { ran } = work()
+      await world.pass(3000)
+      for (const each of [cause, 'a stall']) {
+        disturb = each
+        await add(each, { name: 'n' })
+        await world.pass(1000)
+        await world.run(jobs.cancel('n', { running: true }))
+        await world.pass(25_000)
+      }
+      await add('last')
+      await world.pass(3000)
+      expect(ran).toEqual(['last'])
+    },
+  )
 
   it('still starts its jobs if every fetch seems that slow', async () => {
     const { world, work, add, busyFor } = await start({ queue: { lockDurationMs: 15_000 } })
