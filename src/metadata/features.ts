@@ -40,6 +40,9 @@ export const FINISHED_RECORDS_LEVEL = 10
 /** The level from which a mirror records that its source does not compact a topic. */
 export const UNCOMPACTED_COPIES_LEVEL = 10
 
+/** The level from which an event ID may say when its client began to read. */
+export const EVENT_ID_TIME_LEVEL = 10
+
 /** The levels below `FLOOR_LEVEL` that change the meaning of stored data. */
 export const FormerLevel = {
   /** Elections compare the logs of the last eligible replicas. */

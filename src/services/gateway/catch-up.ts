@@ -89,7 +89,7 @@ export class CatchUp {
     const { clock, source } = this.#ports
     const deadlineMs = clock.monotonicMs() + UNREADABLE_MS
     while (!stream.isEnded && !feed.isClosed) {
-      const horizon = await source.findTombstoneHorizon(feed.topicPartition)
+      const horizon = await source.findTombstoneHorizon(feed.topicPartition, stream.sinceMs)
       const to = stream.positionIn(feed)
       if (horizon !== null && to.offset < horizon) stream.skipGap(feed, { reason: 'compacted', to })
       if (horizon !== null) return

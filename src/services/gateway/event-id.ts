@@ -2,7 +2,8 @@
  * The format of the ID of a server-sent event. The ID holds the stream's position in every partition, so a client can
  * resume the stream on any broker. The ID grants no access, so it is not signed.
  *
- *   id       := "1" checksum ("~" topic)*    one `topic` for each topic name, in sorted order
+ *   id       := "1" checksum since? ("~" topic)*  one `topic` for each topic name, in sorted order
+ *   since    := "." seconds                  `EventId.sinceMs`, in base 36
  *   topic    := "" | topicId ("." position)* empty while the topic does not exist; one position per partition
  *   position := offset ("_" | "-") epoch + 1 in decimal; "_" if `Position.isExact`, and otherwise "-"
  *
@@ -35,16 +36,30 @@ export interface TopicPosition {
   readonly positions: readonly Position[]
 }
 
+export interface EventId {
+  readonly topics: readonly TopicPosition[]
+  /**
+   * The wall time at which the client began to read, or null if unknown. It can have missed no tombstone until
+   * `delete.retention.ms` later, however old the records are. Only a stream that is behind in compacted topics sends it.
+   */
+  readonly sinceMs: number | null
+}
+
 /**
  * The position at which a stream starts in a partition that was created after the stream began. If the
  * partition's first records are already deleted, the client gets a `reset` event for them.
  */
 export const FIRST_POSITION: Position = { offset: 0, epoch: -1, isExact: false }
 
+const PREFIX = /^(.*?)(?:\.([\da-z]{1,8}))?$/s
 const TOPIC = /^([\w-]{22}(\.\d{1,16}[_-]\d{1,10})+)?$/
 
 export function idPrefix(topics: readonly string[]): string {
   return `1${(crc32c(toBytes(topics.join())) >>> 0).toString(36)}`
+}
+
+export function formatSince(sinceMs: number): string {
+  return `.${Math.floor(sinceMs / 1000).toString(36)}`
 }
 
 export function formatPosition({ offset, epoch, isExact }: Position): string {
@@ -56,15 +71,17 @@ export function formatPosition({ offset, epoch, isExact }: Position): string {
  *
  * @throws {GatewayError} If the ID is malformed, or belongs to a stream of other topics.
  */
-export function parseEventId(text: string, topics: readonly string[]): TopicPosition[] {
-  const [prefix, ...parts] = text.split('~')
+export function parseEventId(text: string, topics: readonly string[]): EventId {
+  const [head = '', ...parts] = text.split('~')
+  const [, prefix, since] = PREFIX.exec(head)!
   if (parts.length === 0 || !parts.every((part) => TOPIC.test(part))) throw invalidId('is malformed')
   if (prefix !== idPrefix(topics) || parts.length !== topics.length)
     throw invalidId('belongs to a stream of other topics')
-  return parts.map((part) => {
+  const starts = parts.map((part) => {
     const [id = '', ...positions] = part.split('.')
     return { id, positions: positions.map(parsePosition) }
   })
+  return { topics: starts, sinceMs: since === undefined ? null : 1000 * parseInt(since, 36) }
 }
 
 export function invalidId(cause: string): GatewayError {

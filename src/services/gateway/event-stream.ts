@@ -20,7 +20,7 @@ import type { HttpSink, HttpSource } from '../../env/network.ts'
 
 import type { Caller } from './broker-access.ts'
 import type { CatchUp, PositionOrigin } from './catch-up.ts'
-import { formatPosition, idPrefix, type Position } from './event-id.ts'
+import { formatPosition, formatSince, idPrefix, type Position } from './event-id.ts'
 import { hashOfKey } from './key-index.ts'
 import type { Gap } from './log-source.ts'
 import type { FeedPorts, PartitionFeed } from './partition-feed.ts'
@@ -78,6 +78,8 @@ export class EventStream implements HttpSource {
   /** The record keys that the client subscribed to. Null means all records. */
   readonly keys: readonly string[] | null
   readonly openedAtMs: number
+  /** See `EventId.sinceMs`. */
+  readonly sinceMs: number | null
   isEnded = false
   /**
    * The bytes of records that were read from the log for this stream, but did not match its `keys`. When the count
@@ -120,6 +122,7 @@ export class EventStream implements HttpSource {
     subscriber: Subscriber,
     topics: readonly TopicFeed[],
     keys: readonly string[] | null,
+    sinceMs: number | null,
   ) {
     const { clock } = ports
     const names = topics.map(({ name }) => name)
@@ -128,6 +131,7 @@ export class EventStream implements HttpSource {
     this.subscriber = subscriber
     this.topics = topics
     this.keys = keys
+    this.sinceMs = sinceMs
     this.#idPrefix = idPrefix(names)
     const tokenKeys = subscriber.principal.scope?.keys
     this.#view = tokenKeys === undefined ? null : new TokenView(tokenKeys)
@@ -358,6 +362,8 @@ export class EventStream implements HttpSource {
    */
   #idLine(placeholderFeed?: PartitionFeed): string {
     let line = `id: ${this.#idPrefix}`
+    // Live streams share their IDs.
+    if (this.#behind !== null && this.sinceMs !== null) line += formatSince(this.sinceMs)
     for (const { id, partitions } of this.topics) {
       line += `~${id}`
       for (const feed of partitions)

@@ -9,11 +9,12 @@ import { sleep } from '../../base/wait.ts'
 import { ZERO_UUID } from '../../bytes/uuid.ts'
 import type { Cancel } from '../../env/index.ts'
 import type { HttpSink, HttpSource } from '../../env/network.ts'
+import { EVENT_ID_TIME_LEVEL, isVersionFinalized } from '../../metadata/features.ts'
 import type { ImageDelta } from '../../metadata/image-delta.ts'
 import { sourceTopicIdOf } from '../../metadata/mirrored-topics.ts'
 import type { BrokerAccess } from './broker-access.ts'
 import { CatchUp } from './catch-up.ts'
-import { FIRST_POSITION, invalidId, type TopicPosition } from './event-id.ts'
+import { FIRST_POSITION, invalidId, type EventId, type TopicPosition } from './event-id.ts'
 import { EventStream, type StreamPorts, type Subscriber } from './event-stream.ts'
 import { badRequest, GatewayError, unavailable } from './gateway-error.ts'
 import { KeyIndex } from './key-index.ts'
@@ -52,7 +53,7 @@ export interface Selection {
    * Where the stream starts: a timestamp as in ListOffsets (including `EARLIEST` and `LATEST`), or the
    * positions from an event ID.
    */
-  readonly from: number | readonly TopicPosition[]
+  readonly from: number | EventId
 }
 
 export class EventStreams {
@@ -99,14 +100,16 @@ export class EventStreams {
     const mayBeStale = topics.some((name, index) => {
       const topic = image().topicsByName.get(name)
       if (typeof from === 'number') return topic === undefined
-      const { id, positions } = from[index]!
+      const { id, positions } = from.topics[index]!
       return !this.#isSameTopicOrCopy(name, id) || positions.length > (topic?.partitions.length ?? 0)
     })
     if (mayBeStale && !(await this.#broker.syncMetadata()))
       throw unavailable('the controller does not respond')
     if (this.#hasTooManyPartitions(topics)) throw badRequest(`${TOO_MANY_PARTITIONS}. Open several streams`)
     const starts =
-      typeof from === 'number' ? await Promise.all(topics.map((name) => this.#locate(name, from))) : from
+      typeof from === 'number'
+        ? await Promise.all(topics.map((name) => this.#locate(name, from)))
+        : from.topics
     if (starts.some((start) => this.#hasUnknownPartition(start)))
       throw invalidId('names a partition that does not exist')
     return (sink) => this.#open(sink, subscriber, selection, starts)
@@ -201,6 +204,16 @@ export class EventStreams {
     throw unavailable(`a partition of ${name} has no reachable leader`)
   }
 
+  #findSinceMs(names: readonly string[], from: Selection['from']): number | null {
+    if (typeof from !== 'number') return from.sinceMs
+    const { clock, image, partitions } = this.#broker.services
+    const isCompacted = names.some(
+      (name) =>
+        partitions.servesTopic(name) && partitions.topicConfig(name).cleanupPolicy.includes('compact'),
+    )
+    return isCompacted && isVersionFinalized(image(), EVENT_ID_TIME_LEVEL) ? clock.wallTimeMs() : null
+  }
+
   #open(
     sink: HttpSink,
     subscriber: Subscriber,
@@ -208,7 +221,14 @@ export class EventStreams {
     starts: readonly TopicPosition[],
   ): EventStream {
     const topics = names.map((name) => this.#topics.get(name) ?? new TopicFeed(this.#ports, name))
-    const stream = new EventStream(this.#ports, sink, subscriber, topics, keys)
+    const stream = new EventStream(
+      this.#ports,
+      sink,
+      subscriber,
+      topics,
+      keys,
+      this.#findSinceMs(names, from),
+    )
     this.#streams.add(stream)
     for (const [index, topic] of topics.entries()) {
       const { id, positions } = starts[index]!

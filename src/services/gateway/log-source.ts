@@ -115,14 +115,17 @@ export class LogSource {
 
   /**
    * The offset below which compaction may have removed tombstones: that of the first record within `delete.retention.ms`. It is 0
-   * unless the topic is compacted. Returns null if the leader does not respond.
+   * unless the topic is compacted, and for a client that began to read (`sinceMs`) within that time. Returns null if the leader does not respond.
    */
-  async findTombstoneHorizon({ topic, topicId, partition }: TopicIdPartition): Promise<number | null> {
+  async findTombstoneHorizon(
+    { topic, topicId, partition }: TopicIdPartition,
+    sinceMs: number | null,
+  ): Promise<number | null> {
     const { clock, partitions } = this.#broker.services
     const { cleanupPolicy, deleteRetentionMs } = partitions.topicConfig(topic)
     // Round to a second, so that a crowd of pages shares its lookups.
     const timestamp = Math.ceil((clock.wallTimeMs() - deleteRetentionMs) / 1000) * 1000
-    if (!cleanupPolicy.includes('compact') || timestamp <= 0) return 0
+    if (!cleanupPolicy.includes('compact') || timestamp <= (sinceMs ?? 0)) return 0
     return (await this.#locate(topicId, [partition], timestamp))?.[0]!.offset ?? null
   }
 

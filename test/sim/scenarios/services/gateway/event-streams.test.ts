@@ -246,6 +246,30 @@ it.each([
   expect([quiet.of('reset'), (await open('topic=a&from=beginning')).of('reset')]).toEqual([[], []])
 })
 
+it.each([
+  [1000, 0],
+  [30_000, 1],
+])(
+  'HG2: a page that is loading old records misses no tombstone soon (away for %i ms)',
+  async (awayMs, count) => {
+    const configs = { 'cleanup.policy': 'compact', 'delete.retention.ms': '10000' }
+    const { cluster, send, settle } = await start({}, { configs })
+    const values = Array.from({ length: 20 }, (_, index) => String(index))
+    for (const value of values) await send([value], { key: value })
+    await settle(20_000)
+    const page = new SimPage(cluster, 'topic=a&from=beginning')
+    for (const id of [1, 2]) {
+      page.connect(cluster.host(id))
+      await settle(500)
+      page.read(800).disconnect()
+    }
+    expect(page.values.length).toBeLessThan(20)
+    await settle(awayMs)
+    await settle(1000, page.connect(cluster.host(3)))
+    expect([page.of('reset').length, page.values]).toEqual([count, values])
+  },
+)
+
 it('HG2: a recreated topic is announced, and read from its start', async () => {
   const { cluster, admin, open, send, settle } = await start()
   const pages = [await open('topic=a'), await open('topic=a')]
