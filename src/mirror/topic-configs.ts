@@ -27,15 +27,17 @@ export function compacts(entries: readonly ConfigEntry[]): boolean {
   return entries.some(({ name, value }) => name === 'cleanup.policy' && value?.includes('compact') === true)
 }
 
-/** Whether the copy has a `retention.ms=-1` of its own, which a limit that the source only inherits would replace. */
+/**
+ * Whether the copy has a `retention.ms=-1` of its own, or as the default for dead letters, which a limit that the source only inherits
+ * would replace.
+ */
 export function isUnlimitedOnlyAtTarget(
   source: readonly ConfigEntry[],
   target: readonly ConfigEntry[],
 ): boolean {
   const [theirs, ours] = [source, target].map((entries) => entries.find(({ name }) => name === RETENTION))
-  return (
-    ours?.source === 'topic' && ours.value === '-1' && theirs?.source !== 'topic' && theirs?.value !== '-1'
-  )
+  const isUnlimited = ours?.value === '-1' && (ours.source === 'topic' || ours.source === 'default')
+  return isUnlimited && theirs?.source !== 'topic' && theirs?.value !== '-1'
 }
 
 /** @param holdsDeadLetters - Whether a queue at the target has ended the topic's inherited retention, which must not return. */

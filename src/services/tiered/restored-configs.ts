@@ -25,6 +25,7 @@ import {
   type SourceConfigs,
 } from '../../metadata/copied-configs.ts'
 import { describeKept, DURABILITY_CONFIGS, findLowering } from '../../metadata/copied-durability.ts'
+import { ignoresDefaultRetention } from '../../metadata/dead-letter-topics.ts'
 import { RETENTION_CONFIGS, shortensRetention } from '../../metadata/retention-changes.ts'
 import { TOPIC_CONFIGS } from '../../metadata/topic-config.ts'
 import { isInternal } from '../../metadata/topic-name.ts'
@@ -94,7 +95,11 @@ export async function planConfigs(
     const accept = (values: Configs): SourceConfigs =>
       acceptConfigs({ own, inherited: values }, replicationFactorOf(topic.saved, request))
     if (isInternal(topic.saved)) return { id, configs: accept({}).own, notes: [] }
-    const configs = withInherited(accept({ ...inherited, ...policyShownBy(topic), ...certain }), reliable)
+    const unlimited: Configs = ignoresDefaultRetention(source.image, name) ? { 'retention.ms': '-1' } : {}
+    const configs = withInherited(
+      accept({ ...inherited, ...policyShownBy(topic), ...certain, ...unlimited }),
+      reliable,
+    )
     // The retention limits that the saved topic inherited from defaults, and that are stricter than this cluster's defaults. They
     // came from only one node's settings, so they are not treated as certain.
     const stricter = stricterInherited(configs, own, defaults)

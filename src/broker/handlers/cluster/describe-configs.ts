@@ -30,6 +30,7 @@ import {
 } from '../../../metadata/config-resolution.ts'
 import { quote, type ConfigTable } from '../../../metadata/config-table.ts'
 import { THROTTLE_RATE_KEYS } from '../../../metadata/config-throttles.ts'
+import { ignoresDefaultRetention } from '../../../metadata/dead-letter-topics.ts'
 import { topicConfigs } from '../../../metadata/topic-config.ts'
 import { findTopicNameProblem } from '../../../metadata/topic-name.ts'
 import { errorCode, type ErrorName } from '../../../protocol/errors.ts'
@@ -146,7 +147,7 @@ function describe(
   return { ...answer(resource, 'NONE', null), configs }
 }
 
-/** Reports the replication that applies where the size of the cluster or of the topic decides it. */
+/** Reports the default that applies where the size of the cluster, or the size or use of the topic, decides it. */
 function withDerivedDefault(
   explained: ExplainedConfig,
   { config }: BrokerServices,
@@ -156,6 +157,12 @@ function withDerivedDefault(
   const { name } = explained.definition
   if (name === 'default.replication.factor' && explained.source === 'default')
     return asDefault(explained, defaultFactorOf(image, config))
+  if (
+    name === 'retention.ms' &&
+    resourceType === TOPIC_RESOURCE &&
+    ignoresDefaultRetention(image, resourceName)
+  )
+    return asDefault(explained, -1)
   if (name !== MIN_INSYNC_REPLICAS) return explained
   if (resourceType === BROKER_RESOURCE) {
     // Show the 1 of `--kafka-env` as a setting of this broker, so that health does not ask for more.

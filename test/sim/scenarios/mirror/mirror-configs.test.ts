@@ -50,3 +50,14 @@ it('a dead-letter topic keeps the retention that a queue at the target gave it',
   const described = await world.run(admin.describeConfigs(resources, { keys: ['retention.ms'] }))
   expect(described.map(({ configs }) => configs[0].value)).toEqual(['-1', '604800000', '5000'])
 })
+
+it('a dead-letter topic without its own retention gets none that the source inherits', async () => {
+  const { world } = await start(['dead'])
+  const admin = world.admin(world.west)
+  await world.run(admin.configureQueue('mail', { deadLetterTopic: 'dead' }))
+  world.follow()
+  await world.pass(10_000)
+  const resources = [{ type: 'topic', name: 'dead' }]
+  const [{ configs }] = await world.run(admin.describeConfigs(resources, { keys: ['retention.ms'] }))
+  expect(configs[0].value).toBe('-1')
+})

@@ -146,6 +146,27 @@ it.each(['backup', 'bucket', 'switch'])(
   },
 )
 
+it.each(['backup', 'bucket', 'switch'])(
+  'CP1: dead letters that the default retention spared get no limit by a %s',
+  async (path) => {
+    const world = await CopyWorld.filled({ hasBucket: path === 'bucket' })
+    const admin = world.admin(world.east)
+    await world.run(admin.configureQueue('mail', { deadLetterTopic: 'failed' }))
+    await world.run(admin.createTopics([{ name: 'failed' }, { name: 'other' }]))
+    const set = { 'log.retention.ms': 123_000_000 }
+    await world.run(admin.alterConfigs([{ type: 'broker', name: '', set }]))
+    if (path === 'backup') await world.run(load(world, await world.run(save(world))))
+    else if (path === 'bucket')
+      await loseEast(world).then(() => fromBucket(world, { topics: ['failed', 'other'] }))
+    else await follow(world).then(() => takeOver(world, 'switch'))
+    const resources = ['failed', 'other'].map((name) => ({ type: 'topic', name }))
+    const described = await world.run(
+      world.admin(world.west).describeConfigs(resources, { keys: ['retention.ms'] }),
+    )
+    expect(described.map(({ configs }) => configs[0].value)).toEqual(['-1', '123000000'])
+  },
+)
+
 describe('a restore', () => {
   it.each(['backup', 'bucket'])('CP1: from a %s works with a broker of the target down', async (path) => {
     const world = await CopyWorld.filled({ brokers: 3, hasBucket: path === 'bucket' })
