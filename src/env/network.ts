@@ -183,6 +183,8 @@ export interface ListenOptions {
   readonly loopbackOrigins?: readonly string[]
   /** Rejects a client's WebSocket if it has a proxy's forwarding header. @internal */
   readonly refusesProxiedClients?: boolean
+  /** As `refusesProxiedClients`, for the WebSocket of another node. @internal */
+  readonly refusesProxiedPeers?: boolean
   /** Allows additional origins. Called only if the `Host` header names this port; see `hosts`. */
   readonly isOwnOrigin?: (origin: string, host: string) => boolean
   /**

@@ -1,6 +1,7 @@
 /** What the HTTP gateway shows to visitors: listed topics, pages of localhost, and the tokens of jobs. */
 import { get } from 'node:http'
 import { assert, describe, expect, it } from 'vitest'
+import { freePorts } from '../../src/env/node/launch/free-ports.ts'
 import { RejectError } from '../../src/index.ts'
 import { until } from '../support/cluster-processes.ts'
 import { BASIC, bearer, SECURE, start, tokenOf } from '../support/gateway-broker.ts'
@@ -82,6 +83,24 @@ describe('a proxy', () => {
       await statusOf(url, '/subjects', headers),
       await statusOf(url, '/', { ...headers, ...UPGRADE }),
     ]).toEqual(expected)
+  })
+
+  it.each([
+    [{}, PROXIED, 403],
+    [{}, {}, 101],
+    [{ 'cluster.secret': 'x7'.repeat(20) }, PROXIED, 101],
+  ])('passes another node only if a secret guards the cluster (%#)', async (settings, headers, expected) => {
+    const [port] = await freePorts(1)
+    const address = `127.0.0.1:${port}`
+    const cluster = {
+      listeners: `any://${address}`,
+      'node.id': 1,
+      'cluster.id': 'fvPibgB87sRG_-gyOD6VAQ',
+      'controller.quorum.voters': `1@${address}`,
+    }
+    const { url } = await start({ ...cluster, ...settings }, {}, LISTED)
+    const upgrade = { ...headers, ...UPGRADE, 'sec-websocket-protocol': 'millrace-peer' }
+    expect(await statusOf(url, '/', upgrade)).toBe(expected)
   })
 
   it.each([

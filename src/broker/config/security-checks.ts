@@ -18,7 +18,12 @@ export function isSecured({ listeners, given }: Pick<BrokerConfig, 'listeners' |
 
 /** Whether a local process could bypass authentication and ACLs by connecting as a node without a secret. */
 export function lacksClusterSecret(config: BrokerConfig): boolean {
-  return isSecured(config) && [config.clusterSecret, ...config.acceptedSecrets].includes(null)
+  return isSecured(config) && acceptsAnyNode(config)
+}
+
+/** Whether another node can connect without a secret. */
+export function acceptsAnyNode(config: BrokerConfig): boolean {
+  return [config.clusterSecret, ...config.acceptedSecrets].includes(null)
 }
 
 /** Whether every client of the listener needs a password, a token or a certificate. */

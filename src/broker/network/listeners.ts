@@ -35,7 +35,7 @@ import { respondWithConsole } from './console-page.ts'
 import { restrictedUser } from '../authorization/restricted-user.ts'
 import type { BrokerConfig } from '../config/broker-config.ts'
 import { publishesOnlyGateway } from '../config/gateway-settings.ts'
-import { lacksClusterSecret } from '../config/security-checks.ts'
+import { acceptsAnyNode, lacksClusterSecret } from '../config/security-checks.ts'
 import type { Certificates } from './certificates.ts'
 import { clientHostOf, type ClientAddress } from '../config/client-addresses.ts'
 import { ConnectionQuota } from './connection-quota.ts'
@@ -261,6 +261,7 @@ export class Listeners {
           isOwnOrigin: (origin, host) => this.#isConsoleOrigin(spec, origin, host),
           takesPeers,
           refusesProxiedClients: publishesOnlyGateway(config, spec),
+          refusesProxiedPeers: publishesOnlyGateway(config, spec) && acceptsAnyNode(config),
           hosts: [
             ...config.webSocketHosts,
             ...config.advertisedListeners.map(({ host }) => host),

@@ -129,9 +129,8 @@ function refusalOf(request: IncomingMessage, options: ListenOptions): string | n
   }
   const protocol = chosenProtocol(request, options)
   if (protocol === null) return '400 Subprotocol kafka Required'
-  const isRefused =
-    options.refusesProxiedClients === true && protocol !== 'millrace-peer' && isProxied(request)
-  return isRefused ? '403 Forbidden' : null
+  const refuses = protocol === 'millrace-peer' ? options.refusesProxiedPeers : options.refusesProxiedClients
+  return refuses === true && isProxied(request) ? '403 Forbidden' : null
 }
 
 /**
