@@ -20,6 +20,7 @@ import type { FollowedTopic } from './cursor.ts'
 import { atSource, finding, findingsOf, isError, MirrorError } from './findings.ts'
 import { hasUncopiedTransactions } from './first-transaction.ts'
 import { findHiddenGroups } from './hidden-groups.ts'
+import { findHiddenTopics } from './hidden-topics.ts'
 import { isFinished } from './link-obstacles.ts'
 import { findSplitRisk, modeOf } from './link-mode.ts'
 import { isCopy } from '../metadata/mirrored-topics.ts'
@@ -44,6 +45,7 @@ const POSITIONS_TIMEOUT_MS = 5000
 const STATE_INTERVAL_MS = 10_000
 /** Each check can leave a denial in the source's audit log. */
 const HIDDEN_GROUPS_INTERVAL_MS = 60_000
+const HIDDEN_TOPICS_INTERVAL_MS = 60_000
 const COORDINATORS_INTERVAL_MS = 60_000
 /** An operator command that has run for longer than this has probably been interrupted. */
 const COMMAND_MS = 60_000
@@ -86,6 +88,8 @@ export class ActiveMirror {
   /** This mirror's topics at the target. They are known while the source is unreachable, too. */
   #links: readonly Link[] = []
   #followed: readonly FollowedTopic[] = []
+  /** The source's topics that ACLs hide. */
+  #hidden: readonly string[] = []
   #status: MirrorStatus | null = null
   #cutMs: number | null = null
   /** Decides which rounds are skipped while the mirror is idle, by task name. */
@@ -113,6 +117,7 @@ export class ActiveMirror {
         this.#usesCuts ? this.#copyCut(copiers) : this.#copyPositions(),
       ),
       this.#repeat('groups', HIDDEN_GROUPS_INTERVAL_MS, () => this.#findHiddenGroups()),
+      this.#repeat('hidden topics', HIDDEN_TOPICS_INTERVAL_MS, () => this.#findHiddenTopics()),
       this.#repeat('state', STATE_INTERVAL_MS, () => this.#copyState(copiers)),
       this.#repeat('coordinators', COORDINATORS_INTERVAL_MS, () => this.#createCoordinators()),
       this.#repeat('status', MIRROR_STATUS_INTERVAL_MS, () => this.#report()),
@@ -210,8 +215,12 @@ export class ActiveMirror {
     // After an error, always compare the topics of both clusters again, because that step also checks which cluster is at the
     // source's address.
     const isSound = this.#findings.get('topics')?.some(isError) === false
-    if (!isSound || this.#linked === null || this.#isDue('topics', await atSource(this.#readSourceState())))
-      this.#linked = await linkTopics(this.#sides, this.#options)
+    if (
+      !isSound ||
+      this.#linked === null ||
+      this.#isDue('topics', [await atSource(this.#readSourceState()), this.#hidden])
+    )
+      this.#linked = await linkTopics(this.#sides, { ...this.#options, hidden: this.#hidden })
     const linked = this.#linked
     await this.#followTarget()
     if (this.#followed.some(({ name }) => linked.switchedTopics.has(name))) {
@@ -295,6 +304,15 @@ export class ActiveMirror {
       if (!(error instanceof MirrorError)) throw error
       return this.#findings.get('groups') ?? []
     })
+  }
+
+  /** The task for the topics reports them, and an unreachable source. */
+  async #findHiddenTopics(): Promise<readonly MirrorFinding[]> {
+    this.#hidden = await findHiddenTopics(this.#sides).catch((error: unknown) => {
+      if (!(error instanceof MirrorError)) throw error
+      return this.#hidden
+    })
+    return []
   }
 
   #cover(positions: Positions): Promise<Positions> {

@@ -8,6 +8,7 @@
  */
 import { MirrorState } from '../protocol/messages/mirrors.ts'
 import { atSource, finding, findingsOf, MirrorError, throwIfAny } from './findings.ts'
+import { findHiddenTopics } from './hidden-topics.ts'
 import { exclusively } from './locks.ts'
 import { reopen } from './read-only.ts'
 import { selectLinks, withQueues } from './select-links.ts'
@@ -22,7 +23,8 @@ import { Switch, type SwitchOptions, type SwitchReport } from './switch-steps.ts
 /** @throws {MirrorError | ClientError} If the switch fails. It is then undone, as far as both clusters respond. */
 export function switchOver(sides: Sides, options: SwitchOptions): Promise<SwitchReport> {
   return exclusively(sides, async (held) => {
-    const linked = await linkTopics(held, { filter: null, isDryRun: options.isDryRun })
+    const hidden = await findHiddenTopics(held)
+    const linked = await linkTopics(held, { filter: null, isDryRun: options.isDryRun, hidden })
     const filter = await atSource(withQueues(options.filter, held.source, held.signal))
     const own = [...linked.links.values()].filter(
       ({ mirror, state }) => mirror === sides.mirror && state !== MirrorState.READ_ONLY,

@@ -36,6 +36,8 @@ export interface LinkOptions {
   /** The replication factor of new topics. For the default, see `chooseReplicas`. */
   readonly replicationFactor?: number | undefined
   readonly isDryRun?: boolean
+  /** The result of `findHiddenTopics`. Each is reported like a topic that has no copy. */
+  readonly hidden?: readonly string[]
 }
 
 export interface LinkedTopics extends Survey {
@@ -49,16 +51,19 @@ export async function linkTopics(sides: Sides, options: LinkOptions): Promise<Li
   const filter = options.filter && (await atSource(withQueues(options.filter, sides.source, sides.signal)))
   const findings: MirrorFinding[] = []
   const candidates: Topic[] = []
-  const hidden = filter === null ? await findHiddenBesideCopies(sides, seen) : (filter.hidden ?? [])
-  const named = [...(filter?.topics.filter((pattern) => !pattern.includes('*')) ?? []), ...hidden]
+  const hidden = new Set([
+    ...(filter === null ? await findHiddenBesideCopies(sides, seen) : (filter.hidden ?? [])),
+    ...(options.hidden ?? []).filter((name) => !seen.switchedTopics.has(name)),
+  ])
+  const named = new Set([...(filter?.topics.filter((pattern) => !pattern.includes('*')) ?? []), ...hidden])
   for (const name of new Set([...seen.links.keys(), ...seen.sourceTopics.keys(), ...named])) {
     const isOwn = seen.links.get(name)?.mirror === sides.mirror
     if (!isOwn && (filter === null || !isSelected(filter, name))) {
-      if ((seen.sourceTopics.has(name) || hidden.includes(name)) && !seen.links.has(name))
+      if ((seen.sourceTopics.has(name) || hidden.has(name)) && !seen.links.has(name))
         findings.push(findUnselected(name))
       continue
     }
-    const obstacle = findObstacle(seen, name, options.isConsistent, named.includes(name))
+    const obstacle = findObstacle(seen, name, options.isConsistent, named.has(name))
     const upstream = seen.sourceLinks.get(name)
     if (
       obstacle === null &&

@@ -5,6 +5,7 @@ import { MirrorState } from '../protocol/messages/mirrors.ts'
 import { compareRange, keysIn } from './compare-logs.ts'
 import { atSource, findExtraPartitions, finding, findingsOf } from './findings.ts'
 import { findHiddenGroups } from './hidden-groups.ts'
+import { findHiddenTopics } from './hidden-topics.ts'
 import { findLateWrites } from './late-writes.ts'
 import { findLeftBehind, isWithoutCopy } from './left-behind.ts'
 import { mapConcurrently } from '../base/map-concurrently.ts'
@@ -47,7 +48,11 @@ export async function verifyMirror(
   readonly findings: readonly MirrorFinding[]
 }> {
   const { mirror, source, target, signal } = sides
-  const seen = await linkTopics(sides, { filter: null, isDryRun: true })
+  const seen = await linkTopics(sides, {
+    filter: null,
+    isDryRun: true,
+    hidden: await findHiddenTopics(sides),
+  })
   const filter = await atSource(withQueues(given, source, signal))
   const own = [...seen.links.values()].filter(
     (link) => link.mirror === mirror && link.state !== MirrorState.READ_ONLY,

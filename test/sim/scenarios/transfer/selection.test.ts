@@ -71,6 +71,26 @@ describe("a queue's topic selects its others", () => {
   })
 })
 
+it.each([[[]], [['orders*']]])(
+  'a mirror of %j is not switched while ACLs hide a selected topic',
+  async (topics) => {
+    const settings = { 'super.users': 'User:root', 'allow.everyone.if.no.acl.found': true }
+    const world = await CopyWorld.filled({ settings })
+    const admin = world.admin(world.east)
+    const hidden = ['orders-eu', 'payroll']
+    await world.run(admin.deleteAcls([{}]))
+    await world.run(admin.createTopics(hidden.map((name) => ({ name }))))
+    await world.run(admin.createAcls([...hidden, 'orders-absent'].map((name) => grant('dave', name))))
+    const instance = world.follow(world.east, world.west, { filter: { topics, excluded: ['pay*'] } })
+    await world.pass(2 * ROUND_MS)
+    expect(instance.errors()).toEqual(['source-denied orders-eu'])
+    const missing = expect.objectContaining({ code: 'not-linked', subject: 'orders-eu' })
+    expect((await world.command('verify')).findings).toContainEqual(missing)
+    await expect(world.command('switch')).rejects.toMatchObject({ findings: [missing] })
+    await world.command('switch', world.east, world.west, { filter: { topics: [], excluded: ['orders-eu'] } })
+  },
+)
+
 describe('a mirror of one topic', () => {
   const switchWith = (world, state) => ['switch', world.east, world.west, { stateCopiers: copiers(state) }]
 
