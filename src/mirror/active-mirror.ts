@@ -24,7 +24,7 @@ import { findHiddenTopics } from './hidden-topics.ts'
 import { isFinished } from './link-obstacles.ts'
 import { findSplitRisk, modeOf } from './link-mode.ts'
 import { isCopy } from '../metadata/mirrored-topics.ts'
-import { findLateWrites } from './late-writes.ts'
+import { findLateState, findLateWrites } from './late-writes.ts'
 import { exclusively } from './locks.ts'
 import { narrowParts, widenParts } from './narrowed-parts.ts'
 import { readPositions, UNKNOWN_POSITIONS, writePositions, type Positions } from './positions.ts'
@@ -43,6 +43,8 @@ const POSITIONS_INTERVAL_MS = 2000
 /** The timeout for reading the source's group offsets. It limits how long a hanging broker can delay each round of copying them. */
 const POSITIONS_TIMEOUT_MS = 5000
 const STATE_INTERVAL_MS = 10_000
+/** After the switch, each check reads all keys and schemas of both clusters. */
+const LATE_STATE_INTERVAL_MS = 30_000
 /** Each check can leave a denial in the source's audit log. */
 const HIDDEN_GROUPS_INTERVAL_MS = 60_000
 const HIDDEN_TOPICS_INTERVAL_MS = 60_000
@@ -119,6 +121,9 @@ export class ActiveMirror {
       this.#repeat('groups', HIDDEN_GROUPS_INTERVAL_MS, () => this.#findHiddenGroups()),
       this.#repeat('hidden topics', HIDDEN_TOPICS_INTERVAL_MS, () => this.#findHiddenTopics()),
       this.#repeat('state', STATE_INTERVAL_MS, () => this.#copyState(copiers)),
+      this.#repeat('late state', LATE_STATE_INTERVAL_MS, async () =>
+        this.#linked === null ? null : findLateState(this.#sides, this.#linked, copiers),
+      ),
       this.#repeat('coordinators', COORDINATORS_INTERVAL_MS, () => this.#createCoordinators()),
       this.#repeat('status', MIRROR_STATUS_INTERVAL_MS, () => this.#report()),
     ])

@@ -22,12 +22,12 @@ export async function copyState(
   sides: Sides,
   copiers: readonly StateCopier[],
   isSourceMillrace: boolean,
-  step: 'copy' | 'compare' | 'findLeftOut' = 'copy',
+  step: 'copy' | 'compare' | 'findLeftOut' | 'findLateWrites' = 'copy',
 ): Promise<MirrorFinding[]> {
   const round = roundOf(sides, isSourceMillrace)
   const narrowed = await findNarrowed(sides, copiers)
   const findings: MirrorFinding[] = []
-  if (narrowed.length > 0 && step !== 'findLeftOut') {
+  if (narrowed.length > 0 && (step === 'copy' || step === 'compare')) {
     const message = `This mirror leaves out ${describeLeftOut(narrowed.map(({ name }) => name))}`
     findings.push(notCopied('parts', message, 'Add a part with --include if you need it'))
   }

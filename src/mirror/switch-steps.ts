@@ -7,7 +7,7 @@ import { Copier } from './copier.ts'
 import type { Cursor, FollowedTopic } from './cursor.ts'
 import { atSource, finding, findingsOf, findLateStart, MirrorError, throwIfAny } from './findings.ts'
 import { findHiddenGroups } from './hidden-groups.ts'
-import { findLateWrites } from './late-writes.ts'
+import { findLateState, findLateWrites } from './late-writes.ts'
 import {
   checkPositions,
   findActiveGroups,
@@ -21,7 +21,7 @@ import { linkedPartitions } from './select-links.ts'
 import { nameOf, partitionOf, partitionsOf, type Link, type Sides } from './side.ts'
 import { copyState, includedIn, type StateCopier } from './state-copier.ts'
 import { dropFromStatus, findGaps, readStatus } from './status.ts'
-import { survey } from './survey.ts'
+import { survey, type Survey } from './survey.ts'
 import type { TopicFilter } from './topic-filter.ts'
 import type { LinkedTopics } from './topic-links.ts'
 import { findLeftBehind } from './left-behind.ts'
@@ -127,8 +127,7 @@ export class Switch {
   async complete(checked: SwitchReport): Promise<SwitchReport> {
     const { mirror, source, target, signal } = this.#sides
     const { stateCopiers, copiesPositions } = this.#options
-    if (this.#topics.length === 0)
-      return { ...checked, findings: await findLateWrites(this.#sides, this.#linked) }
+    if (this.#topics.length === 0) return { ...checked, findings: await this.#findLate(this.#linked) }
     await widenParts(this.#sides, includedIn(stateCopiers))
     const sealed = await target.enter(MirrorState.SEALED, this.#topics, signal)
     const { ends, leaderEpochs } = await this.#copyAll(
@@ -168,7 +167,7 @@ export class Switch {
     await this.#open(sealed, ends, leaderEpochs)
     await dropFromStatus(this.#sides, this.#names)
     const late = await survey(this.#sides)
-      .then((seen) => findLateWrites(this.#sides, seen))
+      .then((seen) => this.#findLate(seen))
       .catch((error: unknown) => findingsOf(error, 'the check for late writes'))
     const notes = checked.findings.filter(({ code }) => LASTING_NOTES.includes(code))
     const partitions = this.#partitions.map((each, index) => ({
@@ -177,6 +176,11 @@ export class Switch {
       copiedEndOffset: ends[index]!,
     }))
     return { ...checked, partitions, findings: [...notes, ...activity, ...stateFindings, ...late] }
+  }
+
+  async #findLate(seen: Survey): Promise<MirrorFinding[]> {
+    const records = await findLateWrites(this.#sides, seen)
+    return [...records, ...(await findLateState(this.#sides, seen, this.#options.stateCopiers))]
   }
 
   /** @param firstEnds - The end offsets to reach before the source becomes read-only, which keeps the read-only period short. */

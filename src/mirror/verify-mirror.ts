@@ -6,7 +6,7 @@ import { compareRange, keysIn } from './compare-logs.ts'
 import { atSource, findExtraPartitions, finding, findingsOf } from './findings.ts'
 import { findHiddenGroups } from './hidden-groups.ts'
 import { findHiddenTopics } from './hidden-topics.ts'
-import { findLateWrites } from './late-writes.ts'
+import { findLateState, findLateWrites } from './late-writes.ts'
 import { findLeftBehind, isWithoutCopy } from './left-behind.ts'
 import { mapConcurrently } from '../base/map-concurrently.ts'
 import { comparePositions } from './positions.ts'
@@ -64,6 +64,7 @@ export async function verifyMirror(
   )
   pushAll(findings, findLeftBehind(seen, await readStatus(sides), filter))
   pushAll(findings, [...links.flatMap(findGaps), ...(await findLateWrites(sides, seen))])
+  if (isWhole) pushAll(findings, await findLateState(sides, seen, stateCopiers))
   const work = links.flatMap((link) => {
     const topic = seen.sourceTopics.get(link.name)
     if (topic?.topicId !== link.sourceTopicId) return []

@@ -3,7 +3,7 @@ import { SerialQueue } from '../../base/serial-queue.ts'
 import { SchemaRegistryError } from '../../client/schemas/schema-registry-error.ts'
 import type { MirrorFinding } from '../../health/mirror-status.ts'
 import { codeOf } from '../transfer-error.ts'
-import { compare, follow } from './follow.ts'
+import { compare, countUncopied, follow, type Reconcile } from './follow.ts'
 import { FOLLOWED_KINDS } from './kinds.ts'
 import type { KindCopier, OpeningRound, Round } from './round.ts'
 import type { FollowedKind, Follower, FollowOptions } from './state-kind.ts'
@@ -86,6 +86,19 @@ function toCopier({ name, mirror }: FollowedKind, options: StateOptions): KindCo
       } catch (error) {
         return explain(error)
       }
+    },
+    async findLateWrites(round: Round) {
+      if (mirror.isApplicationData !== true) return []
+      let count = 0
+      const tally: Reconcile = async (items) => {
+        count += await countUncopied(round, items)
+        return []
+      }
+      await run(round, tally, false)
+      if (count === 0) return []
+      const message = `The source has new or changed ${name}, which were not copied before the switch: ${count}`
+      const remedy = `Stop the source's writers, and copy what the target needs. Pass --skip ${name} if it needs none`
+      return [{ code: 'late-write', severity: 'error', subject: name, message, remedy }]
     },
     beforeOpening: async (round: OpeningRound) => follower.beforeOpening?.(round),
   }

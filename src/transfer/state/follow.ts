@@ -201,6 +201,22 @@ export async function compare<Item>(
   return bounded(items.section, hold === null ? findings : [hold, ...findings])
 }
 
+/**
+ * Counts the source's values that were never copied. The target's own changes since the last copy do not count, nor does what was
+ * removed at the source.
+ */
+export async function countUncopied<Item>(round: Round, all: Items<Item>): Promise<number> {
+  const ledger = await MirrorLedger.read(round, all.section, false)
+  if (ledger.lacksSalt) return 0
+  const items = narrow(round, all, ledger)
+  return differences(items).filter(
+    (change) =>
+      change.to !== null &&
+      !ledger.hasValue(change.id, items.digestOf(change.to)) &&
+      items.findWinner?.(change) !== 'target',
+  ).length
+}
+
 /** Leaves out the items that are outside the round's scope. One that was ever copied stays in, so that its copy does not go stale. */
 function narrow<Item>({ scope }: Round, items: Items<Item>, ledger: MirrorLedger): Items<Item> {
   if (scope === undefined) return items

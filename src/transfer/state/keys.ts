@@ -66,6 +66,7 @@ export const keyKind: FollowedKind<Entry> = {
       const topic = topicOfSchedule(change.id, (change.to ?? change.from)!.value)
       return topic !== null && switched.hasTopic(topic) && !(leadOfSource(change) > 0)
     },
+    isApplicationData: true,
     async countLeftOut({ source, target, isSourceMillrace, signal }) {
       if (!isSourceMillrace) return 0
       const copies = byId(await keyKind.list(target, { signal }), ({ key }) => key)

@@ -39,6 +39,8 @@ export interface KindCopier {
   compare(round: Round): Promise<MirrorFinding[]>
   /** For a round with a scope. @returns An error if applications may need items that the scope leaves at the source. */
   findLeftOut?(round: Round): Promise<MirrorFinding[]>
+  /** For a mirror whose last topic is switched. Writes nothing. @returns An error if the source has values that were never copied. */
+  findLateWrites?(round: Round): Promise<MirrorFinding[]>
   /**
    * Called before a switch or a failover makes the target's topics writable. It ensures that the target issues no number, such as
    * a lock token or schema ID, that the source may have issued.

@@ -54,6 +54,7 @@ export const schemaKind: FollowedKind<Version, SchemaExport> = {
     remove: (client, { subject, version }, options) =>
       client.schemas().delete(subject, { ...options, version }),
     isUpToTarget: ({ from, to }, switched) => switched.decidesOnSubject((to ?? from)!.subject, from !== null),
+    isApplicationData: true,
     open: openFollower,
   },
 }

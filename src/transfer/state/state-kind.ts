@@ -61,6 +61,8 @@ export interface MirrorRules<Item> {
   isUpToTarget(change: Change<Item>, switched: Switched): boolean | Promise<boolean>
   /** True if no item belongs to a topic, so that a mirror of selected topics copies none. */
   readonly isClusterWide?: boolean
+  /** True if applications write the items, so that a change at the source after the switch is a write that the target lacks. */
+  readonly isApplicationData?: boolean
   /** Counts the items that a mirror of selected topics leaves at the source. A switch is refused while there are any. */
   countLeftOut?(round: Round): Promise<number>
   /** Creates the follower. Called once for each mirror instance or command. */

@@ -456,6 +456,31 @@ describe('a mirror', () => {
     expect((await world.read(west, 'orders')).flat()).toHaveLength(5)
   })
 
+  it('reports the keys and schemas that the source takes after the switch, until it returns', async () => {
+    const world = await CopyWorld.filled()
+    const [source, target] = [world.east, world.west].map((cluster) => world.client(cluster))
+    for (const key of ['changed', 'moved-on', 'cleaned-up']) await world.run(source.keys().put(key, '1'))
+    const instance = await follow(world)
+    await takeOver(world, 'switch')
+    await world.run(target.keys().put('moved-on', '2'))
+    await world.run(source.keys().delete('cleaned-up'))
+    await world.pass(40_000)
+    expect(instance.errors()).toEqual([])
+
+    for (const key of ['changed', 'added']) await world.run(source.keys().put(key, '2'))
+    await world.run(source.schemas().register('late-value', { schema: schemaOf('late') }))
+    await world.pass(40_000)
+    expect(instance.errors().sort()).toEqual(['late-write keys', 'late-write schemas'])
+    expect(JSON.stringify(instance.status)).not.toContain('added')
+    for (const name of ['verify', 'switch'])
+      expect((await takeOver(world, name)).findings).toContainEqual(
+        expect.objectContaining({ subject: 'keys', message: expect.stringMatching(/: 2$/) }),
+      )
+    await world.command('return', world.west, world.east)
+    await world.pass(40_000)
+    expect(instance.errors().filter((each) => each.startsWith('late-write'))).toEqual([])
+  })
+
   it('CP2: keeps everything when its source restarts empty', async () => {
     const world = await CopyWorld.filled()
     const { east, west } = world
