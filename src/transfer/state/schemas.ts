@@ -161,10 +161,11 @@ async function reserveIds(
   { highestId: issuedId, versions }: SchemaExport,
 ): Promise<void> {
   const registry = target.schemas()
-  // Count the versions that are about to be copied, so that no registration can come between them and the reservation.
+  // Count the versions that are about to be copied, so that no registration can come between them and the reservation. Their import
+  // also raises an unused registry to the source's highest ID.
   const ownId = versions.reduce(
     (max, { id }) => Math.max(max, id),
-    await readHighestId(registry, true, signal),
+    (await readHighestId(registry, true, signal)) || issuedId,
   )
   if (Math.abs(ownId - issuedId) >= IDS.step / 2) return
   const highestId = Math.min(issuedId + IDS.step, Math.ceil((issuedId + IDS.max) / 2))

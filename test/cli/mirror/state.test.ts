@@ -360,6 +360,14 @@ it('gives a schema that is registered at the target no ID that the source issues
   expect(highestIds[2]).toBe(highestIds[1])
 })
 
+it('keeps the IDs of a new target away from a source whose IDs have jumped', async () => {
+  const [source, target] = await pair({})
+  await source.schemas().register('first', record('First'))
+  await source.schemas().import({ highestId: 200_000, settings: {}, subjects: [], versions: [] })
+  await mirror(source, target, { only: ['schemas'] }).copy()
+  expect(await target.schemas().register('report', record('Report'))).toBe(300_001)
+})
+
 it('creates the registry that a failover needs, and still copies the first schema', async () => {
   const [source, target] = await pair({})
   const { copy } = mirror(source, target)
