@@ -58,9 +58,7 @@ async function warnOfRetention({ err }: Context, client: Client, topic: string):
       signal: AbortSignal.timeout(TELL_TIMEOUT_MS),
     })
     .catch(() => []) // Skip the warning if the user may not read the configs.
-  const limits = (described?.configs ?? []).filter(
-    ({ name, value, source }) => Number(value ?? -1) >= 0 && (name !== 'retention.ms' || source === 'topic'),
-  )
+  const limits = described?.configs.filter(({ value }) => Number(value ?? -1) >= 0) ?? []
   if (limits.length === 0) return
   const flags = limits.map(({ name }) => `--config ${name}=-1`).join(' ')
   await err.note(

@@ -163,11 +163,9 @@ export function planQueue(
   for (const name of priorities) topics.addPriority(name, template)
   for (const name of namesOf(named, 'outcomes')) topics.addOutcomes(name, template, completes)
   const isRedirected = settings.deadLetterTopic !== topicSettingsOf(stored).deadLetterTopic
-  for (const name of completes || isRedirected ? namesOf(named, 'dead-letters') : []) {
-    topics.keepDeadLetters(name)
-    // `configure` names an existing dead-letter topic, or one that the operator is about to create.
-    if (action !== 'configure') topics.addDeadLetters(name, template)
-  }
+  // `configure` names an existing dead-letter topic, or one that the operator is about to create.
+  if (completes || (isRedirected && action !== 'configure'))
+    for (const name of namesOf(named, 'dead-letters')) topics.addDeadLetters(name, template)
   const problem =
     completes || metadata.created.length > 0 || (isRedirected && action !== 'configure')
       ? findNamingProblem(groupId, action === 'join' ? null : mainTopics, settings)
@@ -305,17 +303,6 @@ class TopicPlanner {
     const configs = new Map([...entriesOf(DEAD_LETTER_CONFIGS), ...tieringOf(main)])
     const isCreated = this.#create({ name, numPartitions: 1, replicationFactor, configs })
     if (!isCreated && name === ownDeadLetterTopic(groupId)) this.#followTiering(name, main)
-  }
-
-  /** Ends the retention that an existing dead-letter topic only inherits from the brokers. */
-  keepDeadLetters(name: string): void {
-    const resource = topicResource(name)
-    if (this.#plan.findTopic(name) !== null && !this.#plan.configsOf(resource).has('retention.ms'))
-      this.#plan.change(
-        resource,
-        entriesOf({ 'retention.ms': DEAD_LETTER_CONFIGS['retention.ms'] }),
-        'optional',
-      )
   }
 
   /** Gives an existing topic an ID window, and adds the queue to its `retention.share.groups`. @returns The topic's configs. */
