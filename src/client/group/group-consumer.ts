@@ -479,8 +479,8 @@ export class GroupConsumer<K = RecordBytes | null, V = RecordBytes | null> {
       (handler, signal) =>
         this.run(handler, {
           concurrency: options.concurrency,
-          // A write has no signal that could end it, so its wait always has a limit.
-          drainTimeoutMs: options.drainTimeoutMs ?? this.#handlers.defaultWaitMs,
+          // No default limit: a slow destination may still buffer committed records, and the process exits once this call resolves.
+          drainTimeoutMs: options.drainTimeoutMs,
           signal,
         }),
       destination,

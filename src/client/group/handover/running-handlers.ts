@@ -65,12 +65,8 @@ export class RunningHandlers {
 
   /** How long `close()` waits for handlers, in ms. */
   get closeWaitMs(): number {
-    return this.drainTimeoutMs ?? this.defaultWaitMs
-  }
-
-  get defaultWaitMs(): number {
     const defaultMs = runtime.heldLocks === null ? UNKNOWN_CALLER_TIMEOUT_MS : DRAIN_TIMEOUT_MS
-    return Math.min(defaultMs, (this.#cluster.config.closeTimeoutMs ?? Infinity) / 2)
+    return this.drainTimeoutMs ?? Math.min(defaultMs, (this.#cluster.config.closeTimeoutMs ?? Infinity) / 2)
   }
 
   /**

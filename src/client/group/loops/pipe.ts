@@ -29,7 +29,7 @@ export interface PipeOptions<K, V> {
   readonly concurrency?: number | undefined
   /** Stops piping after the pending writes. `pipeTo` then resolves. */
   readonly signal?: AbortSignal | undefined
-  /** How long a stop waits for pending writes, in ms. The destination then ends in the background. Default 5,000. */
+  /** How long a stop waits for pending writes, in ms. The destination then ends in the background. Default: no limit. */
   readonly drainTimeoutMs?: number | undefined
 }
 
