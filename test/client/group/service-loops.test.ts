@@ -579,3 +579,17 @@ it.each([
   scene.member({}, world.client('b'))
   await world.run(() => isClosed, { limitMs: 15_000 })
 })
+
+it('transform does not commit a position that is out of range', async () => {
+  await using scene = await startScene({ t: 1 })
+  await scene.send(['a'])
+  const client = scene.world.client('a')
+  const consumer = scene.member({ commit: 'manual' }, client)
+  await scene.world.run(consumer.ready())
+  consumer.seek({ topic: 't', partition: 0 }, 1_000)
+  const transforming = consumer.transform(client.producer({ transactionalId: 'a' }), () => null, {
+    commitIntervalMs: 2_000,
+  })
+  await expect(scene.world.run(transforming)).rejects.toMatchObject({ code: 'OFFSET_OUT_OF_RANGE' })
+  expect(await scene.committed()).toBe(0)
+})

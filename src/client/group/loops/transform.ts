@@ -202,7 +202,7 @@ export class TransformLoop<K, V, OutK, OutV> {
     let failure: Failure<K, V> | null
     try {
       failure = await this.#process(transaction)
-      const offsets = this.#offsets()
+      const offsets = this.#offsets(failure)
       void transaction.sendOffsets(this.#ports.groupMetadata(), offsets)
       await this.#commit(transaction)
       for (const { inFlight, nextOffset } of this.#inputs.values()) progress.finish(inFlight, nextOffset)
@@ -338,7 +338,7 @@ export class TransformLoop<K, V, OutK, OutV> {
     return range
   }
 
-  #offsets(): OwnedOffset[] {
+  #offsets(failure: Failure<K, V> | null): OwnedOffset[] {
     const { engine, progress } = this.#ports
     // Abort the transaction if the consumer has closed, or if the member has lost, or may have lost, an input
     // partition. The broker cannot be relied on to reject the commit: a member that has rejoined meanwhile has a valid
@@ -347,6 +347,8 @@ export class TransformLoop<K, V, OutK, OutV> {
       ([{ isUnassigned }, { lost }]) => isUnassigned || lost.aborted,
     )
     if (hasLostInput || engine.isClosed) throw new TransactionError('abortable', notAMember(ATTEMPTED))
+    // A position that cannot be read may be out of range, and would stop the partition's next owner too.
+    if (failure?.record === null) return this.#inputOffsets()
     // Commit each partition's position instead of the offset after its last handled record. Unlike that offset, the
     // position also advances over transaction markers and skipped records. It also exists for a partition that has
     // delivered no record, where it is the offset at which reading started.
