@@ -157,3 +157,11 @@ it('does not call itself ready with the rows of a topic that was recreated', asy
   await run(admin.createTopics([{ name: 't', partitions: 1, replicationFactor: 3 }]))
   await expect(run(table.ready())).rejects.toMatchObject({ code: 'CLIENT_LOG_TRUNCATED' })
 })
+
+it('refuses to wait for a record of another topic', async () => {
+  const { cluster, app, run, send } = await start(1)
+  await cluster.createTopic('other', { partitions: 1, replicationFactor: 3 })
+  await send('a', '1')
+  const sent = await run(app.producer().send({ topic: 'other', value: '1' }))
+  await expect(run(app.table({ topic: 't' }).waitFor(sent))).rejects.toThrow("the table reads 't'")
+})

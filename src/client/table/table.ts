@@ -222,6 +222,10 @@ export class Table<K = string, V = ConsumedBytes> {
   /** Resolves when the table has reached a position. @throws {ClientError} As `ready`. */
   async waitFor(position: TablePosition, options: TableWaitOptions = {}): Promise<void> {
     checkObject('the position', position)
+    if ('topic' in position && typeof position.topic === 'string' && position.topic !== this.topic)
+      throw badArgument(
+        `Cannot wait for a record of '${position.topic}': the table reads '${this.topic}'. Pass a position in that topic`,
+      )
     const timeoutMs = this.#timeoutOf(options)
     const partition = wholeNumber('partition', position.partition, 0)
     const nextOffset =
