@@ -173,8 +173,6 @@ export class Consumer<K = RecordBytes | null, V = RecordBytes | null> {
   #unwatch: () => void = () => undefined
   readonly #closing = new AbortController()
   #partitions: AssignedPartition[] = []
-  /** The partitions that were found since a `pause()` without arguments. Null before that call, and after any `resume`. */
-  #pausedOnArrival: WeakSet<AssignedPartition> | null = null
   /** The index in `#partitions` of the partition that gets a new turn next. */
   #nextPartitionIndex = 0
   /** The partition whose records were delivered last. */
@@ -237,12 +235,7 @@ export class Consumer<K = RecordBytes | null, V = RecordBytes | null> {
       fetcher: this.#fetcher,
       signal: this.#closing.signal,
       partitions: () => this.#partitions,
-      add: (partition) => {
-        this.#partitions.push(partition)
-        if (this.#pausedOnArrival === null) return
-        this.#pausedOnArrival.add(partition)
-        partition.pause()
-      },
+      add: (partition) => this.#partitions.push(partition),
       dropIfDeleted: (topic, error) => this.#dropIfDeleted(topic, error),
       onResolved: () => this.#wakeUp(),
     })
@@ -331,14 +324,9 @@ export class Consumer<K = RecordBytes | null, V = RecordBytes | null> {
     this.#resolver.restart()
   }
 
-  /** Stops delivering these partitions (default: all, including those found later) until `resume`. Their prefetched records are kept until others need the memory. */
-  pause(partitions?: readonly TopicPartition[]): void {
-    if (partitions === undefined) this.#pausedOnArrival = new WeakSet()
-    for (const { topic, partition } of partitions ?? this.assignment) {
-      const one = this.#get(topic, partition)
-      this.#pausedOnArrival?.delete(one)
-      one.pause()
-    }
+  /** Stops delivering these partitions (default: all) until `resume`. Their prefetched records are kept until others need the memory. */
+  pause(partitions: readonly TopicPartition[] = this.assignment): void {
+    for (const { topic, partition } of partitions) this.#get(topic, partition).pause()
     if (this.#member === null) this.#resolver.learnTopicIds()
     // Other partitions may have been waiting for the buffer space that the paused ones occupy.
     this.#fetcher.schedule()
@@ -347,10 +335,6 @@ export class Consumer<K = RecordBytes | null, V = RecordBytes | null> {
   /** Resumes paused partitions (default: all). */
   resume(partitions: readonly TopicPartition[] = this.assignment): void {
     for (const { topic, partition } of partitions) this.#get(topic, partition).resume()
-    // The caller may have built its list before these partitions were found.
-    const arrived = this.#pausedOnArrival
-    this.#pausedOnArrival = null
-    if (arrived !== null) for (const one of this.#partitions) if (arrived.has(one)) one.resume()
     this.#progressed()
   }
 

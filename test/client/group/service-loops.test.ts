@@ -593,15 +593,3 @@ it('transform does not commit a position that is out of range', async () => {
   await expect(scene.world.run(transforming)).rejects.toMatchObject({ code: 'OFFSET_OUT_OF_RANGE' })
   expect(await scene.committed()).toBe(0)
 })
-
-it('pause() of a consumer without a group covers the partitions that it finds later', async () => {
-  await using scene = await startScene({ t: 1 })
-  await scene.send(['a'])
-  const consumer = scene.world.client('a').consumer({ topics: ['t'], from: 'beginning', value: text })
-  consumer.pause()
-  const known = consumer.assignment
-  const next = consumer.records().next()
-  expect(await scene.world.run(Promise.race([next, scene.sleep(3_000)]))).toBeUndefined()
-  consumer.resume(known)
-  expect((await scene.world.run(next)).value.value).toBe('a')
-})
