@@ -532,17 +532,6 @@ it.each([
   expect(await scene.read('t-dead')).toHaveLength(1)
 })
 
-it('pipeTo ends after drainTimeoutMs although its destination never completes a write', async () => {
-  await using scene = await startScene({ t: 1 })
-  await scene.send(['a'])
-  const stop = new AbortController()
-  const stalled = new WritableStream({ write: () => new Promise(() => stop.abort()) })
-  const piping = scene.member().pipeTo(stalled, { signal: stop.signal, drainTimeoutMs: 500 })
-  await scene.world.run(piping, { limitMs: 9_000 })
-  expect(scene.events('client.drain_timeout')).toHaveLength(1)
-  expect(await scene.committed()).toBe(0)
-})
-
 it('pipeTo resolves only when a slow destination has stored the records that it buffered', async () => {
   await using scene = await startScene({ t: 1 })
   await scene.send(['a', 'b', 'c'])

@@ -29,7 +29,7 @@ export interface PipeOptions<K, V> {
   readonly concurrency?: number | undefined
   /** Stops piping after the pending writes. `pipeTo` then resolves. */
   readonly signal?: AbortSignal | undefined
-  /** How long a stop waits for pending writes, in ms. The destination then ends in the background. Default: no limit. */
+  /** How long a stop waits for pending writes, in ms. Default as for `run`. */
   readonly drainTimeoutMs?: number | undefined
 }
 
@@ -49,44 +49,29 @@ export async function pipeRecords<K, V>(
   const stop = new AbortController()
   const forget = onAbort(signal, () => stop.abort(signal?.reason))
   if (signal?.aborted === true) stop.abort()
-  const state = { isClosed: false, isOver: false, writeCount: 0 }
+  const state = { isClosed: false }
   const onClosed = (): void => {
     state.isClosed = true
     stop.abort()
   }
   writer.closed.then(onClosed, onClosed)
-  const release = (): void => writer.releaseLock()
-  let isStalled = false
   try {
     await run(async (record) => {
       let chunk: unknown = map === undefined ? record : map(record)
       // Await only a promise. A needless `await` would let `map` run for another partition, and modify a reused object before it
       // is written.
       if (isThenable(chunk)) chunk = await chunk
-      if (chunk === undefined || chunk === null) return
-      if (state.isOver) throw new ClientError('CLIENT_CLOSED', 'Cannot pipe a record: piping has ended')
-      state.writeCount++
-      try {
-        await writer.write(chunk)
-      } finally {
-        state.writeCount--
-      }
+      if (chunk !== undefined && chunk !== null) await writer.write(chunk)
     }, stop.signal)
-    state.isOver = true
     if (state.isClosed) await writer.closed
-    else if (state.writeCount > 0) isStalled = true
     else if (end) await writer.close()
   } catch (error) {
-    state.isOver = true
-    // Ignore a failure of the abort, because the original error is the one to report. A Web stream's abort waits for its write.
-    const aborting = end ? writer.abort(error).catch(() => undefined) : null
-    if (state.writeCount === 0) await aborting
+    // Ignore a failure of the abort, because the original error is the one to report.
+    if (end) await writer.abort(error).catch(() => undefined)
     throw error
   } finally {
     forget()
-    // End a stalled destination in the background. Destroying it could discard records that are committed.
-    if (isStalled && end) writer.close().then(release, release)
-    else release()
+    writer.releaseLock()
   }
 }
 
