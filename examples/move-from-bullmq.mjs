@@ -15,7 +15,7 @@ const priorityOf = (job) => PRIORITY_NAMES[job.priority] ?? 'normal'
 const redis = new Redis(process.env.REDIS_URL)
 const source = new Queue(name, { connection: redis, prefix, skipMetasUpdate: true })
 const client = new Client({ bootstrap: 'localhost:9092' })
-const target = client.jobs(name, { deduplicationWindowMs: 3_600_000 })
+const target = client.jobs(name)
 
 function refuse(cause) {
   throw new Error(`Cannot move queue ${prefix}:${name}: ${cause}`)
@@ -25,7 +25,12 @@ if (await source.getWorkersCount()) refuse('it has workers. Close them')
 if (await source.getActiveCount()) refuse('it has active jobs. Let a worker finish them')
 if (await source.getJobSchedulersCount()) refuse('it has schedulers. Remove them')
 
-await target.configure()
+// A repeated run needs the IDs of the last hour. The application may rely on a longer window.
+const admin = client.admin()
+const { topic } = await admin.createQueue(name)
+const [{ configs }] = await admin.describeConfigs([{ type: 'topic', name: topic }])
+const windowMs = Number(configs.find((config) => config.name === 'deduplication.window.ms').value)
+if (windowMs < 3_600_000) await admin.createQueue(name, { deduplicationWindowMs: 3_600_000 })
 if (await source.isPaused()) {
   await target.pause()
   console.log('Paused the Millrace queue, because the BullMQ queue is paused')

@@ -114,6 +114,15 @@ it('writes no job twice after a kill between storing and removing it', async () 
   expect(configs.find(({ name }) => name === 'deduplication.window.ms').value).toBe(String(HOUR_MS))
 })
 
+it.each(['daily', 'other-topic'])('keeps a longer ID window of the topic %s', async (topic) => {
+  const name = topic === 'daily' ? topic : 'renamed'
+  await open(name).add('job', {})
+  await client.admin().createQueue(name, { topic, deduplicationWindowMs: 24 * HOUR_MS })
+  expect(await move([name])).toMatchObject({ code: 0, counts: { ...NONE, moved: 1 } })
+  const [{ configs }] = await client.admin().describeConfigs([{ type: 'topic', name: topic }])
+  expect(configs.find(({ name }) => name === 'deduplication.window.ms').value).toBe(String(24 * HOUR_MS))
+})
+
 it('counts a job whose name is taken at another priority as a duplicate', async () => {
   await open('taken').add('old', {}, { jobId: 'user-7' })
   const target = closing(client.jobs('taken', { priorities: ['high', 'normal'] }))
