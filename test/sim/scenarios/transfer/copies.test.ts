@@ -167,6 +167,21 @@ it.each(['backup', 'bucket', 'switch'])(
   },
 )
 
+it.each(['redirected', 'destroyed'])('dead letters get no limit when their queue is %s', async (change) => {
+  const world = await CopyWorld.filled()
+  const admin = world.admin(world.east)
+  const set = { 'log.retention.ms': 123_000_000 }
+  await world.run(admin.alterConfigs([{ type: 'broker', name: '', set }]))
+  await world.run(admin.createTopics([{ name: 'failed' }]))
+  await world.run(admin.createQueue('mail', { deadLetterTopic: 'failed' }))
+  if (change === 'destroyed') await world.run(world.client(world.east).jobs('mail').destroy())
+  else await world.run(admin.configureQueue('mail', { deadLetterTopic: 'other' }))
+  const [{ configs }] = await world.run(
+    admin.describeConfigs([{ type: 'topic', name: 'failed' }], { keys: ['retention.ms'] }),
+  )
+  expect(configs[0].value).toBe('-1')
+})
+
 describe('a restore', () => {
   it.each(['backup', 'bucket'])('CP1: from a %s works with a broker of the target down', async (path) => {
     const world = await CopyWorld.filled({ brokers: 3, hasBucket: path === 'bucket' })
