@@ -31,6 +31,7 @@ import { readPositions, UNKNOWN_POSITIONS, writePositions, type Positions } from
 import type { Link, Sides } from './side.ts'
 import { copyState, includedIn, type StateCopier } from './state-copier.ts'
 import { buildStatus, readStatus } from './status.ts'
+import { storeSelection } from './stored-selection.ts'
 import { selectsAll, type TopicFilter } from './topic-filter.ts'
 import { linkTopics, type LinkedTopics } from './topic-links.ts'
 import type { TopicPartition } from '../client/cluster/topic-info.ts'
@@ -212,6 +213,7 @@ export class ActiveMirror {
   }
 
   async #linkTopics(copiers: readonly StateCopier[]): Promise<readonly MirrorFinding[]> {
+    if (this.#linked === null) await storeSelection(this.#sides, this.#options.filter)
     if (this.#linked === null && copiers.length > 0) {
       const isWhole = selectsAll(this.#options.filter)
       if (!isWhole) await narrowParts(this.#sides)
@@ -313,7 +315,7 @@ export class ActiveMirror {
 
   /** The task for the topics reports them, and an unreachable source. */
   async #findHiddenTopics(): Promise<readonly MirrorFinding[]> {
-    this.#hidden = await findHiddenTopics(this.#sides).catch((error: unknown) => {
+    this.#hidden = await findHiddenTopics(this.#sides, this.#options.filter).catch((error: unknown) => {
       if (!(error instanceof MirrorError)) throw error
       return this.#hidden
     })

@@ -5,6 +5,8 @@
 import { ClientError } from '../client/client-error.ts'
 import { atSource } from './findings.ts'
 import type { Sides } from './side.ts'
+import { readSelection } from './stored-selection.ts'
+import { isSelected, type TopicFilter } from './topic-filter.ts'
 
 /** Limits how long a hanging broker can delay the search. Its partitions usually have other replicas. */
 const TIMEOUT_MS = 5000
@@ -12,8 +14,15 @@ const INTERNAL_PREFIX = '__'
 /** Matches hardly any ACL, so that the request only shows whether the source has an authorizer, and lets the user describe it. */
 const PROBE = { resourceType: 'TOPIC', resourceName: 'millrace-mirror-probe' } as const
 
-/** @returns Their names, sorted. None if the user may not describe the cluster. */
-export async function findHiddenTopics({ source: { admin }, signal }: Sides): Promise<string[]> {
+/**
+ * @param filter - The mirror's selection. Default: the stored one.
+ * @returns The names of the selected ones, sorted. None if the user may not describe the cluster.
+ */
+export async function findHiddenTopics(sides: Sides, filter?: TopicFilter): Promise<string[]> {
+  const {
+    source: { admin },
+    signal,
+  } = sides
   const options = { signal, timeoutMs: TIMEOUT_MS }
   if ((await orNull(admin.describeAcls(PROBE, options))) === null) return []
   const { brokers } = await atSource(admin.describeCluster({ signal }))
@@ -25,7 +34,8 @@ export async function findHiddenTopics({ source: { admin }, signal }: Sides): Pr
   )
   // List the topics afterwards, so that a new one does not look hidden.
   for (const { name } of await atSource(admin.listTopics({ signal }))) names.delete(name)
-  return [...names].filter((name) => !name.startsWith(INTERNAL_PREFIX)).sort()
+  const selection = filter ?? (await readSelection(sides))
+  return [...names].filter((name) => !name.startsWith(INTERNAL_PREFIX) && isSelected(selection, name)).sort()
 }
 
 function orNull<T>(request: Promise<T>): Promise<T | null> {

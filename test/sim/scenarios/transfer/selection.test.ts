@@ -91,6 +91,23 @@ it.each([[[]], [['orders*']]])(
   },
 )
 
+it('a mirror of one topic is switched whatever ACLs hide of the others, and does not name those', async () => {
+  const settings = { 'super.users': 'User:root', 'allow.everyone.if.no.acl.found': true }
+  const world = await CopyWorld.filled({ settings })
+  const admin = world.admin(world.east)
+  const hide = async (name) => {
+    await world.run(admin.createTopics([{ name }]))
+    await world.run(admin.createAcls([grant('dave', name)]))
+  }
+  await world.run(admin.deleteAcls([{}]))
+  await hide('payroll')
+  const instance = await follow(world, only('orders*'))
+  await hide('just-created')
+  const stateCopiers = copiers({ skip: ['keys', 'users'] })
+  await world.command('switch', world.east, world.west, { stateCopiers })
+  expect(JSON.stringify(instance.status)).not.toContain('payroll')
+})
+
 describe('a mirror of one topic', () => {
   const switchWith = (world, state) => ['switch', world.east, world.west, { stateCopiers: copiers(state) }]
 
