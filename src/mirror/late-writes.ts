@@ -4,7 +4,9 @@ import { MirrorState } from '../protocol/messages/mirrors.ts'
 import { atSource, finding } from './findings.ts'
 import { nameOf, partitionOf, partitionsOf, type Link, type Sides } from './side.ts'
 import { copyState, type StateCopier } from './state-copier.ts'
+import { readSelection } from './stored-selection.ts'
 import type { Survey } from './survey.ts'
+import { isSelected, selectsAll } from './topic-filter.ts'
 import { termOver } from './link-obstacles.ts'
 import { isCopy } from '../metadata/mirrored-topics.ts'
 
@@ -39,7 +41,12 @@ export async function findLateState(
   const links = [...seen.links.values()].filter(({ mirror }) => mirror === seen.mirror)
   const isRetired = (link: Link): boolean => isWatched(seen, link) && !hasReturned(seen, link)
   if (links.length === 0 || !links.every(isRetired)) return []
-  const findings = await copyState(sides, copiers, seen.isSourceMillrace, 'findLateWrites')
+  // The topics that the mirror leaves out stay in use at the source, with their schemas.
+  const selection = await readSelection(sides)
+  const linked = new Set(links.map(({ name }) => name))
+  const hasMoved = (topic: string | null): boolean =>
+    topic === null ? selectsAll(selection) : linked.has(topic) || isSelected(selection, topic)
+  const findings = await copyState(sides, copiers, seen.isSourceMillrace, 'findLateWrites', hasMoved)
   // A retired source may withdraw the mirror's rights, or shut its registry down.
   return findings.filter(({ code }) => code === 'late-write')
 }

@@ -23,8 +23,9 @@ export async function copyState(
   copiers: readonly StateCopier[],
   isSourceMillrace: boolean,
   step: 'copy' | 'compare' | 'findLeftOut' | 'findLateWrites' = 'copy',
+  hasMoved?: Round['hasMoved'],
 ): Promise<MirrorFinding[]> {
-  const round = roundOf(sides, isSourceMillrace)
+  const round = { ...roundOf(sides, isSourceMillrace), hasMoved }
   const narrowed = await findNarrowed(sides, copiers)
   const findings: MirrorFinding[] = []
   if (narrowed.length > 0 && (step === 'copy' || step === 'compare')) {

@@ -47,6 +47,8 @@ export interface Items<Item> {
   readonly isOutsideSource?: boolean
   /** Whether an item belongs to the topics of the round's scope. Default: every item does. */
   isInScope?(item: Item): boolean
+  /** Whether the item is a late write if the source takes it after the switch. Default: every item is. */
+  isWatched?(item: Item): boolean
   isUpToTarget(change: Change<Item>, switched: Switched): boolean | Promise<boolean>
   /** Describes the item in a finding, such as `user "alice"`. */
   subjectOf(item: Item): string
@@ -212,6 +214,7 @@ export async function countUncopied<Item>(round: Round, all: Items<Item>): Promi
   return differences(items).filter(
     (change) =>
       change.to !== null &&
+      items.isWatched?.(change.to) !== false &&
       !ledger.hasValue(change.id, items.digestOf(change.to)) &&
       items.findWinner?.(change) !== 'target',
   ).length

@@ -19,6 +19,8 @@ export interface Round {
   readonly cutTopics?: ReadonlySet<string>
   /** Set if the mirror copies only the items that belong to its topics, and those that it has copied before. */
   readonly scope?: TopicScope | undefined
+  /** In a search for late writes, whether the topic's applications have left the source. Null stands for any topic. Default: true. */
+  readonly hasMoved?: ((topic: string | null) => boolean) | undefined
 }
 
 /** Copies one kind of state. It keeps nothing in memory that another mirror instance would need in order to take over. */

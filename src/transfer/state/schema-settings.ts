@@ -62,6 +62,8 @@ export function settingItems({
       const { subject } = (to ?? from)!
       return subject !== null && switched.decidesOnSubject(subject, to === null)
     },
+    // No record depends on a setting, and operators make a retired registry read-only.
+    isWatched: () => false,
     isPartial: unread.size > 0,
     isEmptyTrusted: contents.versions.length > 0,
     digestOf: ({ settings }) => digestOf(textOf(settings)),

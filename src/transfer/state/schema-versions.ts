@@ -19,6 +19,7 @@ import {
 } from './follow.ts'
 import type { Round } from './round.ts'
 import { itemsOf, type FollowedKind } from './state-kind.ts'
+import { topicOfSubject } from './topic-scope.ts'
 
 export interface RegistryPair {
   readonly round: Round
@@ -56,7 +57,7 @@ export async function versionItems(kind: FollowedKind<Version>, pair: RegistryPa
     section: `schemas${pair.suffix}`,
     isOutsideSource: pair.suffix !== '',
     isPartial: unread.size > 0,
-
+    isWatched: ({ subject }) => round.hasMoved?.(topicOfSubject(subject)) ?? true,
     isCurrent: (from, to) => from.isDeleted === (to?.isDeleted ?? true),
     async screen(changes) {
       const refusals: Refusals = new Map()

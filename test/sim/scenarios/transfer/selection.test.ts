@@ -108,6 +108,37 @@ it('a mirror of one topic is switched whatever ACLs hide of the others, and does
   expect(JSON.stringify(instance.status)).not.toContain('payroll')
 })
 
+describe('no late write is reported', () => {
+  async function afterSwitch(options) {
+    const world = await CopyWorld.filled()
+    await world.run(world.admin(world.east).createTopics([{ name: 'pay' }]))
+    await follow(world, options)
+    const command = (name) =>
+      world.command(name, world.east, world.west, { stateCopiers: copiers({ skip: ['keys', 'users'] }) })
+    await command('switch')
+    const findLate = async () =>
+      (await command('verify')).findings.filter(({ code }) => code === 'late-write')
+    return { world, registry: world.client(world.east).schemas(), findLate }
+  }
+
+  it('for making the retired registry read-only', async () => {
+    const { world, registry, findLate } = await afterSwitch({})
+    await world.run(registry.setSettings(null, { mode: 'READONLY' }))
+    expect(await findLate()).toEqual([])
+  })
+
+  it.each([
+    [only('orders'), ['pay-value', 'com.acme.Pay']],
+    [only('*', 'pay'), ['pay-value']],
+  ])('for the schemas of topics that stay at the source, with %j', async (options, subjects) => {
+    const { world, registry, findLate } = await afterSwitch(options)
+    for (const subject of subjects) await world.run(registry.register(subject, { schema: schemaOf('pay') }))
+    expect(await findLate()).toEqual([])
+    await world.run(registry.register('orders-key', { schema: schemaOf('late') }))
+    expect(await findLate()).toMatchObject([{ subject: 'schemas' }])
+  })
+})
+
 describe('a mirror of one topic', () => {
   const switchWith = (world, state) => ['switch', world.east, world.west, { stateCopiers: copiers(state) }]
 
