@@ -135,7 +135,7 @@ export class LogSource {
       // looked up first, so that a record that is written between the two lookups is not skipped.
       const ends = timestamp < 0 ? [] : await this.listOffsets(topicId, indexes, LATEST)
       const found = ends && (await this.listOffsets(topicId, indexes, timestamp))
-      return found && indexes.map((index) => (found[index]!.offset < 0 ? ends! : found)[index]!)
+      return found && indexes.map((index) => (found[index]!.offset < 0 ? ends : found)[index]!)
     })
   }
 
