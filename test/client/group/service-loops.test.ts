@@ -582,3 +582,23 @@ it('transform does not commit a position that is out of range', async () => {
   await expect(scene.world.run(transforming)).rejects.toMatchObject({ code: 'OFFSET_OUT_OF_RANGE' })
   expect(await scene.committed()).toBe(0)
 })
+
+it('transform commits where an idle partition started before it reports an unreadable record', async () => {
+  await using scene = await startScene({ t: 2 })
+  const { world } = scene
+  const client = world.client('a')
+  const consumer = scene.member({ commit: 'manual', from: 'end', value: json() }, client)
+  await scene.send(['0', '0', '0'], 1)
+  await world.run(consumer.ready())
+  await world.clock.advance(1_000)
+  await scene.send(['1', '{', '2'])
+  const transforming = consumer.transform(client.producer({ transactionalId: 'a' }), () => null, {
+    commitIntervalMs: 2_000,
+  })
+  await expect(world.run(transforming)).rejects.toMatchObject({ code: 'CLIENT_BAD_FORMAT', offset: 1 })
+  const lag = await world.run(consumer.lag())
+  expect(lag.map(({ partition, committed }) => [partition, committed]).sort()).toEqual([
+    [0, 1],
+    [1, 3],
+  ])
+})

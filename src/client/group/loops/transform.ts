@@ -347,8 +347,8 @@ export class TransformLoop<K, V, OutK, OutV> {
       ([{ isUnassigned }, { lost }]) => isUnassigned || lost.aborted,
     )
     if (hasLostInput || engine.isClosed) throw new TransactionError('abortable', notAMember(ATTEMPTED))
-    // A position that cannot be read may be out of range, and would stop the partition's next owner too.
-    if (failure?.record === null) return this.#inputOffsets()
+    // A position that is out of range would stop the partition's next owner too. Other partitions may have one as well.
+    if (failure?.record === null && isOutOfRange(failure.error)) return this.#inputOffsets()
     // Commit each partition's position instead of the offset after its last handled record. Unlike that offset, the
     // position also advances over transaction markers and skipped records. It also exists for a partition that has
     // delivered no record, where it is the offset at which reading started.
@@ -405,6 +405,10 @@ export class TransformLoop<K, V, OutK, OutV> {
 /** Whether the consumer has stopped at a position that the application can skip, and the records before it remain valid. */
 function isUnreadable(error: unknown): boolean {
   return error instanceof ClientError && error.offset !== undefined && error.code !== 'CLIENT_LOG_TRUNCATED'
+}
+
+function isOutOfRange(error: unknown): boolean {
+  return error instanceof ClientError && error.code === 'OFFSET_OUT_OF_RANGE'
 }
 
 function isRetriable(error: unknown, kind: TransactionError['kind']): error is TransactionError {
