@@ -3,6 +3,7 @@
  * them, so that what stays at a shared source on purpose raises no error.
  */
 import { MIRROR_KEY_PREFIX } from '../base/mirror-keys.ts'
+import { VALUE_BYTES_MAX } from '../protocol/key-limits.ts'
 import type { Sides } from './side.ts'
 import type { TopicFilter } from './topic-filter.ts'
 
@@ -18,9 +19,11 @@ export async function readSelection({ mirror, target, signal }: Sides): Promise<
   }
 }
 
+/** Stores a selection that is too long for a key as all topics, which suppresses no error. */
 export async function storeSelection(sides: Sides, filter: TopicFilter): Promise<void> {
   const { mirror, target, signal } = sides
-  const text = textOf(filter)
+  const whole = textOf(filter)
+  const text = new TextEncoder().encode(whole).length > VALUE_BYTES_MAX ? '' : whole
   if (text !== textOf(await readSelection(sides)))
     await target.client.keys().put(keyOf(mirror), text, { signal })
 }

@@ -108,6 +108,13 @@ it('a mirror of one topic is switched whatever ACLs hide of the others, and does
   expect(JSON.stringify(instance.status)).not.toContain('payroll')
 })
 
+it('a mirror copies although its selection is too long for a key', async () => {
+  const world = await CopyWorld.filled()
+  const excluded = Array.from({ length: 1100 }, (_, index) => String(index).padEnd(249, 'x'))
+  await follow(world, only('orders', ...excluded))
+  expect(await topicsOf(world)).toEqual(['orders'])
+})
+
 describe('no late write is reported', () => {
   async function afterSwitch(options) {
     const world = await CopyWorld.filled()
