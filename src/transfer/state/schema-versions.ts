@@ -57,7 +57,8 @@ export async function versionItems(kind: FollowedKind<Version>, pair: RegistryPa
     section: `schemas${pair.suffix}`,
     isOutsideSource: pair.suffix !== '',
     isPartial: unread.size > 0,
-    isWatched: ({ subject }) => round.hasMoved?.(topicOfSubject(subject)) ?? true,
+    isWatched: ({ subject }) =>
+      round.hasMoved?.(topicOfSubject(subject) ?? topicBeforeRecord(subject)) ?? true,
     isCurrent: (from, to) => from.isDeleted === (to?.isDeleted ?? true),
     async screen(changes) {
       const refusals: Refusals = new Map()
@@ -184,4 +185,9 @@ async function apply(
     refusals.set(id, hasConflict ? { ...finding, code: 'state-conflict', remedy } : finding)
   }
   return refusals
+}
+
+/** The topic of a subject that TopicRecordNameStrategy has named, such as `orders-com.acme.Order`. A record's name has no dash. */
+function topicBeforeRecord(subject: string): string | null {
+  return /^(?::[^:]*:)?([\w.-]+)-\w+(?:\.\w+)+$/.exec(subject)?.[1] ?? null
 }

@@ -144,6 +144,14 @@ describe('no late write is reported', () => {
     await world.run(registry.register('orders-key', { schema: schemaOf('late') }))
     expect(await findLate()).toMatchObject([{ subject: 'schemas' }])
   })
+
+  it("for a subject named TOPIC-RECORD, unless the topic is the mirror's", async () => {
+    const { world, registry, findLate } = await afterSwitch(only('orders'))
+    await world.run(registry.register('orders-eu-com.acme.Order', { schema: schemaOf('pay') }))
+    expect(await findLate()).toEqual([])
+    await world.run(registry.register('orders-com.acme.Order', { schema: schemaOf('late') }))
+    expect(await findLate()).toMatchObject([{ subject: 'schemas' }])
+  })
 })
 
 describe('a mirror of one topic', () => {
