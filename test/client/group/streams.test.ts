@@ -50,17 +50,6 @@ describe.each([
     expect(await committed()).toBe(offset)
   })
 
-  it('lets it store the committed records that it buffers, although map throws', async () => {
-    const [buffered, stored] = [[], []]
-    const destination = sink(
-      async (chunk) => void buffered.push(chunk),
-      () => void stored.push(...buffered),
-    )
-    const map = ({ offset }) => (offset === 3 ? Promise.reject(new Error('bad record')) : offset)
-    await expect(consumer.pipeTo(destination, { map })).rejects.toThrow('bad record')
-    expect([stored, await committed()]).toEqual([[0, 1, 2], 3])
-  })
-
   it.each([true, false])('maps, filters and finishes the last write when stopped (end: %s)', async (end) => {
     const stop = new AbortController()
     const written = []

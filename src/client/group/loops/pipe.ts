@@ -21,8 +21,8 @@ export interface PipeOptions<K, V> {
   /** Turns a record into the chunk to write; may be async. Null or undefined writes nothing. Default: the record itself. */
   readonly map?: ((record: ConsumerRecord<K, V>) => unknown) | undefined
   /**
-   * Whether to end the destination when piping stops or fails, and to destroy it if a write fails or hangs. Default true. Stdout and
-   * stderr are never ended or destroyed.
+   * Whether to end the destination when piping stops, and to destroy it on failure. Default true. Stdout and stderr are
+   * never ended or destroyed.
    */
   readonly end?: boolean | undefined
   /** How many partitions may have a write pending at the same time. Default 8. */
@@ -49,7 +49,7 @@ export async function pipeRecords<K, V>(
   const stop = new AbortController()
   const forget = onAbort(signal, () => stop.abort(signal?.reason))
   if (signal?.aborted === true) stop.abort()
-  const state = { isClosed: false, writeCount: 0 }
+  const state = { isClosed: false }
   const onClosed = (): void => {
     state.isClosed = true
     stop.abort()
@@ -61,18 +61,13 @@ export async function pipeRecords<K, V>(
       // Await only a promise. A needless `await` would let `map` run for another partition, and modify a reused object before it
       // is written.
       if (isThenable(chunk)) chunk = await chunk
-      if (chunk === undefined || chunk === null) return
-      state.writeCount++
-      await writer.write(chunk)
-      state.writeCount--
+      if (chunk !== undefined && chunk !== null) await writer.write(chunk)
     }, stop.signal)
     if (state.isClosed) await writer.closed
     else if (end) await writer.close()
   } catch (error) {
-    // End a destination whose writes have all succeeded, because it may still buffer committed records. Ignore a failure, because
-    // the original error is the one to report.
-    const isSound = !state.isClosed && state.writeCount === 0
-    if (end) await (isSound ? writer.close() : writer.abort(error)).catch(() => undefined)
+    // Ignore a failure of the abort, because the original error is the one to report.
+    if (end) await writer.abort(error).catch(() => undefined)
     throw error
   } finally {
     forget()
