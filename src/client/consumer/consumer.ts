@@ -343,6 +343,11 @@ export class Consumer<K = RecordBytes | null, V = RecordBytes | null> {
     return this.#get(topic, partition).nextOffset
   }
 
+  /** @internal */
+  isOutOfRange({ topic, partition }: TopicPartition): boolean {
+    return this.#get(topic, partition).error?.code === 'OFFSET_OUT_OF_RANGE'
+  }
+
   /**
    * The offset at which reading of the partition started, or to which the last seek or automatic offset reset moved it; null
    * until it is known.

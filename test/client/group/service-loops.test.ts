@@ -569,18 +569,23 @@ it.each([
   await world.run(() => isClosed, { limitMs: 15_000 })
 })
 
-it('transform does not commit a position that is out of range', async () => {
-  await using scene = await startScene({ t: 1 })
-  await scene.send(['a'])
-  const client = scene.world.client('a')
-  const consumer = scene.member({ commit: 'manual' }, client)
-  await scene.world.run(consumer.ready())
-  consumer.seek({ topic: 't', partition: 0 }, 1_000)
+it.each([
+  [[], 'OFFSET_OUT_OF_RANGE'],
+  [['1', '{'], 'CLIENT_BAD_FORMAT'],
+])('transform does not commit a position that is out of range, beside %j', async (values, code) => {
+  await using scene = await startScene({ t: 2 })
+  const { world } = scene
+  await scene.send(values)
+  const client = world.client('a')
+  const consumer = scene.member({ commit: 'manual', value: json() }, client)
+  await world.run(consumer.ready())
+  consumer.seek({ topic: 't', partition: 1 }, 1_000)
+  await world.clock.advance(1_000)
   const transforming = consumer.transform(client.producer({ transactionalId: 'a' }), () => null, {
     commitIntervalMs: 2_000,
   })
-  await expect(scene.world.run(transforming)).rejects.toMatchObject({ code: 'OFFSET_OUT_OF_RANGE' })
-  expect(await scene.committed()).toBe(0)
+  await expect(world.run(transforming)).rejects.toMatchObject({ code })
+  expect([await scene.committed(0), await scene.committed(1)]).toEqual([values.length / 2, 0])
 })
 
 it('transform commits where an idle partition started before it reports an unreadable record', async () => {

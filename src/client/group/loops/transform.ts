@@ -202,7 +202,7 @@ export class TransformLoop<K, V, OutK, OutV> {
     let failure: Failure<K, V> | null
     try {
       failure = await this.#process(transaction)
-      const offsets = this.#offsets(failure)
+      const offsets = this.#offsets()
       void transaction.sendOffsets(this.#ports.groupMetadata(), offsets)
       await this.#commit(transaction)
       for (const { inFlight, nextOffset } of this.#inputs.values()) progress.finish(inFlight, nextOffset)
@@ -338,7 +338,7 @@ export class TransformLoop<K, V, OutK, OutV> {
     return range
   }
 
-  #offsets(failure: Failure<K, V> | null): OwnedOffset[] {
+  #offsets(): OwnedOffset[] {
     const { engine, progress } = this.#ports
     // Abort the transaction if the consumer has closed, or if the member has lost, or may have lost, an input
     // partition. The broker cannot be relied on to reject the commit: a member that has rejoined meanwhile has a valid
@@ -347,8 +347,6 @@ export class TransformLoop<K, V, OutK, OutV> {
       ([{ isUnassigned }, { lost }]) => isUnassigned || lost.aborted,
     )
     if (hasLostInput || engine.isClosed) throw new TransactionError('abortable', notAMember(ATTEMPTED))
-    // A position that is out of range would stop the partition's next owner too. Other partitions may have one as well.
-    if (failure?.record === null && isOutOfRange(failure.error)) return this.#inputOffsets()
     // Commit each partition's position instead of the offset after its last handled record. Unlike that offset, the
     // position also advances over transaction markers and skipped records. It also exists for a partition that has
     // delivered no record, where it is the offset at which reading started.
@@ -357,7 +355,8 @@ export class TransformLoop<K, V, OutK, OutV> {
         owned.isRevoking || owned.isAwaitingOnAssigned || owned.lost.signal.aborted
           ? null
           : engine.position(owned)
-      if (position === null || position === owned.committed) continue
+      // A position that is out of range would stop the partition's next owner too.
+      if (position === null || position === owned.committed || engine.isOutOfRange(owned)) continue
       const range = this.#hold(owned, position)
       if (range !== null) range.nextOffset = position
     }
@@ -405,10 +404,6 @@ export class TransformLoop<K, V, OutK, OutV> {
 /** Whether the consumer has stopped at a position that the application can skip, and the records before it remain valid. */
 function isUnreadable(error: unknown): boolean {
   return error instanceof ClientError && error.offset !== undefined && error.code !== 'CLIENT_LOG_TRUNCATED'
-}
-
-function isOutOfRange(error: unknown): boolean {
-  return error instanceof ClientError && error.code === 'OFFSET_OUT_OF_RANGE'
 }
 
 function isRetriable(error: unknown, kind: TransactionError['kind']): error is TransactionError {
