@@ -1,4 +1,4 @@
-# From the repository root: docker build -f deploy/docker/Dockerfile -t millrace:0.8.0 .
+# From the repository root: docker build -f deploy/docker/Dockerfile -t millrace:0.9.0 .
 # CI and the benchmarks read their version of Node from this line (scripts/with-node.sh).
 ARG NODE_IMAGE=node:26-bookworm-slim
 

@@ -3,7 +3,7 @@
 /** Defined by the bundler (scripts/vite.node.config.ts). */
 declare const BUILD_COMMIT: string | undefined
 
-export const PACKAGE_VERSION = '0.8.0'
+export const PACKAGE_VERSION = '0.9.0'
 
 /**
  * The abbreviated commit hash, with `+changes` if the checkout had uncommitted changes. `unknown` if the build was not made from
