@@ -262,7 +262,7 @@ export class Consumer<K = RecordBytes | null, V = RecordBytes | null> {
   }
 
   /** @internal Whether the metadata shows another topic than the one that was read. The next fetch decides what follows. */
-  get isTopicInDoubt(): boolean {
+  get isTopicSuspect(): boolean {
     return this.#partitions.some(
       ({ topic, topicId }) =>
         topicId !== null && topicId !== (this.#cluster.findTopic(topic)?.topicId ?? topicId),

@@ -237,7 +237,7 @@ export class Table<K = string, V = ConsumedBytes> {
       await this.#within(deadlineMs, options, this.#findStart(partition, deadlineMs))
     }
     // An offset of a recreated topic says nothing about the rows of the deleted one.
-    if (this.#consumer.isTopicInDoubt) {
+    if (this.#consumer.isTopicSuspect) {
       const deadlineMs = this.#cluster.ports.clock.monotonicMs() + timeoutMs
       await this.#within(deadlineMs, options, this.#whenTopicConfirmed(deadlineMs))
     }
@@ -362,7 +362,7 @@ export class Table<K = string, V = ConsumedBytes> {
   async #whenTopicConfirmed(deadlineMs: number): Promise<void> {
     const { clock } = this.#cluster.ports
     // Outlast the deadline, so that the caller times out first.
-    while (this.#consumer.isTopicInDoubt && clock.monotonicMs() <= deadlineMs + RETRY_MS)
+    while (this.#consumer.isTopicSuspect && clock.monotonicMs() <= deadlineMs + RETRY_MS)
       await pause(clock, RETRY_MS, 'Cannot read the table', this.signal)
   }
 
