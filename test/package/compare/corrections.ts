@@ -26,6 +26,14 @@ export const TYPE_CORRECTIONS: readonly Correction[] = [
     note: 'the new code `CLIENT_CLUSTER_TOO_OLD`',
   },
   {
+    covers: /^read BrokerError\.code: Type '"BROKER_RUNTIME_TOO_OLD"'/,
+    note: 'with the new code `BROKER_RUNTIME_TOO_OLD`',
+  },
+  {
+    covers: /^read TokenOptions\.(topics|groups|transactionalIds):/,
+    note: 'Handle both forms where you read `TokenOptions`',
+  },
+  {
     covers: /^import \w+: .* no exported member '(SendableRecord|ForwardedRecord|ClientArguments)'/,
     note: 'Replace `SendableRecord` and `ForwardedRecord` with `ProducerRecord`, and `ClientArguments<Options>` with `Options`',
   },
