@@ -108,6 +108,7 @@ it('a backup starts over if the state of a queue was unavailable in a topic that
   const lacking = (topic) => ({
     groups: [],
     gap: null,
+    denied: [],
     unavailable: [{ groupId: 'q', unavailable: [{ topic, partition: 0 }] }],
   })
   const spy = vi.spyOn(BackupClient.prototype, 'readAvailablePositions')
