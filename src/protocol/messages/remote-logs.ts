@@ -181,7 +181,7 @@ export const ManageBucketRequest = message('ManageBucketRequest', V0, {
   action: int8(), // a `BucketAction`
   pointId: string(), // for PIN and UNPIN; empty: the newest restore point
   timeoutMs: int32(),
-  retired: array(string(), { tag: OWN_TAG_FIRST }), // for RELEASE: a `host:port` of each earlier site that is gone for good
+  retired: array(string(), { tag: OWN_TAG_FIRST }), // for RELEASE: a `host:port` or `generation-N` for each earlier site that will never start again
 })
 export const ManageBucketResponse = message('ManageBucketResponse', V0, {
   ...outcome,

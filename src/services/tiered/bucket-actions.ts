@@ -143,7 +143,7 @@ async function release(parts: ActionParts, found: Points, retired: readonly stri
 
 /**
  * A cluster that ran elsewhere may only be stopped, and then needs the objects of its generation. Nothing in the bucket tells that
- * from a move, so the operator must name each such cluster as retired.
+ * from a move, so the operator must name each such cluster as retired, and each generation whose site is unknown.
  */
 async function checkRetired(
   { controller, keeper }: ActionParts,
@@ -151,12 +151,21 @@ async function checkRetired(
   retired: readonly string[],
 ): Promise<void> {
   const end = Math.min(controller.image.bucketClaim!.generation - 1, branches.at(-1) ?? 0)
-  const branched = points.filter(({ generation, summary }) => generation <= end && summary !== null)
+  const generations = new Set([...points.map(({ generation }) => generation), ...branches])
   const unnamed = new Map<string, string>()
-  for (const { key } of new Map(branched.map((point) => [point.generation, point])).values()) {
-    const site = await keeper.bucketLease.findOtherSite(key)
-    if (site !== null && !namesOf(site).some((name) => retired.includes(name)))
-      unnamed.set(describeSite(site), namesOf(site)[0]!)
+  const demand = (description: string, names: readonly string[]): void => {
+    if (!names.some((name) => retired.includes(name))) unnamed.set(description, names[0]!)
+  }
+  for (const number of [...generations].filter((each) => each <= end)) {
+    const last = points.findLast(({ generation, summary }) => generation === number && summary !== null)
+    if (last === undefined) {
+      demand(`an unknown place (generation ${number} has no readable restore point)`, [
+        `generation-${number}`,
+      ])
+      continue
+    }
+    const site = await keeper.bucketLease.findOtherSite(last.key)
+    if (site !== null) demand(describeSite(site), namesOf(site))
   }
   if (unnamed.size === 0) return
   const flag = `--retired ${[...new Set([...retired, ...unnamed.values()])].join(' ')}`

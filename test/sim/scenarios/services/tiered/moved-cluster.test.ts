@@ -1,6 +1,7 @@
 /** A copy of a stopped cluster's disks that starts elsewhere. The invariant is O9 of docs/development/faults.md. */
 import { expect, it } from 'vitest'
 import { countRecoveries } from '../../../../../src/controller/recovered-image.ts'
+import { PIN } from '../../../../../src/services/tiered/store/layout.ts'
 import { readHeartbeat, writeHeartbeat } from '../../../../../src/services/tiered/store/ownership.ts'
 import {
   listRestorePoints,
@@ -90,6 +91,28 @@ it.each(Object.keys(HEARTBEATS))(
     await cluster.pass(10 * DELAY_MS)
     expect(await world.findMissing([original]), 'O9').toEqual([])
     expect(await release({ retired: [addressOf(cluster)] })).not.toEqual([])
+  },
+)
+
+it.each(['corrupt', 'delete'])(
+  'O9: releases nothing of a stopped original that no restore point locates: %s',
+  async (damage) => {
+    const { world, original } = await stoppedWorld('as it was left')
+    const { cluster, bucket } = world
+    for (const key of bucket.keys(BUCKET, 'restore-points/0000000000000001'))
+      if (!key.endsWith(PIN)) bucket[damage](BUCKET, key)
+    const copy = await world.startOther('copy', cluster.host(1).node.disk.backUp())
+    await world.run(copy.admin.deleteTopics(['t']))
+    await point(world, copy.admin)
+    const release = (options) => world.run(copy.admin.releaseBucketHistory(options))
+    await expect(release({}), 'O9').rejects.toThrow('--retired generation-1')
+    await cluster.pass(10 * DELAY_MS)
+    const findLost = async () =>
+      (await world.findMissing([original])).filter((message) => message.includes('/logs/'))
+    expect(await findLost(), 'O9').toEqual([])
+    await release({ retired: ['generation-1'] })
+    await cluster.pass(20 * DELAY_MS)
+    expect(await findLost()).not.toEqual([])
   },
 )
 
