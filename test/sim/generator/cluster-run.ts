@@ -174,6 +174,8 @@ function stormSettings(seed: number, recovers: boolean): Settings {
     ...GROUP_SETTINGS,
     ...(hasTransactions(seed) || hasJob(seed) ? TRANSACTION_SETTINGS : {}),
     ...(recovers || hasServices(seed) ? SERVICE_SETTINGS : {}),
+    // The default keeps restore points for longer than a run lasts, so that nothing in the bucket is deleted.
+    ...(seed % 5 >= 2 ? { 'remote.log.restore.point.retention.ms': '0' } : {}),
     // A few records are then bulk data, so topics move between the fetch lanes.
     ...(seed % 7 >= 4 ? { 'replica.fetch.bulk.bytes': '400' } : {}),
   }

@@ -9,7 +9,6 @@ import type { Settings, SimCluster } from '../support/sim-cluster.ts'
 export const SERVICE_SETTINGS: Settings = {
   'remote.log.storage.system.enable': 'true',
   'remote.log.storage.url': 's3://bucket/cluster',
-  'remote.log.restore.point.retention.ms': '0',
   'remote.log.storage.timeout.ms': '1500',
   'remote.log.upload.max.delay.ms': '2000',
   'remote.log.manager.task.interval.ms': '500',
