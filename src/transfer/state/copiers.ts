@@ -89,14 +89,17 @@ function toCopier({ name, mirror }: FollowedKind, options: StateOptions): KindCo
     },
     async findLateWrites(round: Round) {
       if (mirror.isApplicationData !== true) return []
-      let count = 0
+      const counts: Awaited<ReturnType<typeof countUncopied>>[] = []
       const tally: Reconcile = async (items) => {
-        count += await countUncopied(round, items)
+        counts.push(await countUncopied(round, items))
         return []
       }
       await run(round, tally, false)
+      const count = counts.reduce((sum, each) => sum + each.count, 0)
       if (count === 0) return []
-      const message = `The source has new or changed ${name}, which were not copied before the switch: ${count}`
+      const message = counts.every(({ isExact }) => isExact)
+        ? `The source has new or changed ${name}, which were not copied before the switch: ${count}`
+        : `The source has ${name} that the target lacks or has changed: ${count}. Only a user who may read all keys can tell whether they were copied before the switch`
       const remedy = `Stop the source's writers, and copy what the target needs. Pass --skip ${name} if it needs none`
       return [{ code: 'late-write', severity: 'error', subject: name, message, remedy }]
     },

@@ -205,19 +205,22 @@ export async function compare<Item>(
 
 /**
  * Counts the source's values that were never copied. The target's own changes since the last copy do not count, nor does what was
- * removed at the source.
+ * removed at the source. Without the ledger's salt, the target's changes count too, and the result is not exact.
  */
-export async function countUncopied<Item>(round: Round, all: Items<Item>): Promise<number> {
+export async function countUncopied<Item>(
+  round: Round,
+  all: Items<Item>,
+): Promise<{ readonly count: number; readonly isExact: boolean }> {
   const ledger = await MirrorLedger.read(round, all.section, false)
-  if (ledger.lacksSalt) return 0
   const items = narrow(round, all, ledger)
-  return differences(items).filter(
+  const uncopied = differences(items).filter(
     (change) =>
       change.to !== null &&
       items.isWatched?.(change.to) !== false &&
       !ledger.hasValue(change.id, items.digestOf(change.to)) &&
       items.findWinner?.(change) !== 'target',
-  ).length
+  )
+  return { count: uncopied.length, isExact: !ledger.lacksSalt }
 }
 
 /** Leaves out the items that are outside the round's scope. One that was ever copied stays in, so that its copy does not go stale. */
