@@ -45,7 +45,7 @@ import {
   type ConfigEntries,
   type ConfigTable,
 } from '../metadata/config-table.ts'
-
+import { findExposedTopics } from '../metadata/dead-letter-topics.ts'
 import { checkInternalEntries, protectedEntries } from '../metadata/internal-configs.ts'
 import { ITEMS_PER_REQUEST_MAX } from '../metadata/limits.ts'
 import type { MetadataRecordInput } from '../metadata/records.ts'
@@ -143,9 +143,21 @@ function decideAll<C extends { readonly name: string }>(
     }
   })
   return {
-    records: [...records, ...partitionChangesBy(records, context)],
+    records: [...records, ...keepDeadLetters(records, context), ...partitionChangesBy(records, context)],
     response: { throttleTimeMs: 0, responses },
   }
+}
+
+/** Keeps the brokers' default retention away from a dead-letter topic that its last queue leaves. It would delete the old dead letters at once. */
+function keepDeadLetters(
+  records: readonly MetadataRecordInput[],
+  { image }: DecisionContext,
+): MetadataRecordInput[] {
+  const { name: key } = shareConfigShape.deadLetterTopic
+  if (!records.some((record) => record.kind === 'config' && record.name === key)) return []
+  return findExposedTopics(image, imageAfter(image, records)).flatMap((name) =>
+    changesBetween({ type: TOPIC_RESOURCE, name }, new Map(), new Map([['retention.ms', '-1']])),
+  )
 }
 
 /**

@@ -20,6 +20,19 @@ export function ignoresDefaultRetention(image: ClusterImage, name: string): bool
   )
 }
 
+/** The topics that only their dead letters have spared from the brokers' default retention, and that no queue names any more. */
+export function findExposedTopics(before: ClusterImage, after: ClusterImage): string[] {
+  const hasOwnRetention = (name: string): boolean =>
+    configsOf(after, { type: TOPIC_RESOURCE, name }).has('retention.ms')
+  return [...listDeadLetterTopics(before.configs)].filter(
+    (name) =>
+      after.topicsByName.has(name) &&
+      ignoresDefaultRetention(before, name) &&
+      !ignoresDefaultRetention(after, name) &&
+      !hasOwnRetention(name),
+  )
+}
+
 function listDeadLetterTopics(configs: ClusterImage['configs']): Set<string> {
   const topics = new Set<string>()
   for (const [key, entries] of configs) {

@@ -23,7 +23,7 @@ import type { ShareGroup } from '../../groups/state/share/share-group.ts'
 import { countUnfinished, describeUnfinished, knownGroup, type QueueResult } from './change-queue.ts'
 import { audit, authorizePlan, checkRight, commitPlan, type QueueCall } from './commit-plan.ts'
 import { MetadataPlan, topicResource } from './metadata-plan.ts'
-import { keepDeadLetters, topicSettingsOf } from './queue-plan.ts'
+import { topicSettingsOf } from './queue-plan.ts'
 
 const RELEASE_TIMEOUT_MS = 5000
 
@@ -138,8 +138,6 @@ function planDestruction(
         }
       : []
   })
-  const { deadLetterTopic } = topicSettingsOf(settings)
-  if (!plan.deleted.some(({ name }) => name === deadLetterTopic)) keepDeadLetters(plan, deadLetterTopic)
   return { plan, topics: topics.sort((a, b) => (a.name < b.name ? -1 : 1)) }
 }
 

@@ -8,7 +8,6 @@ import { crc32c } from '../../../bytes/crc32c.ts'
 import { Rejection } from '../../../controller/operation.ts'
 import { GROUP_RESOURCE, type ClusterImage } from '../../../metadata/cluster-image.ts'
 import { splitList, type ConfigEntries } from '../../../metadata/config-table.ts'
-import { ignoresDefaultRetention } from '../../../metadata/dead-letter-topics.ts'
 import { topicCollisionKey } from '../../../metadata/topic-name.ts'
 
 import { isVersionFinalized, QUEUE_OWNERSHIP_LEVEL } from '../../../metadata/features.ts'
@@ -129,10 +128,6 @@ export function planQueue(
   if (action === 'configure') metadata.changes.push({ resource, configs: wanted, need: 'required' })
   else if (isChanged) metadata.change(resource, new Map([...wanted, ...record]))
   else metadata.change(resource, record, 'optional')
-  const settings = topicSettingsOf(configs)
-  const formerDeadLetterTopic = topicSettingsOf(stored).deadLetterTopic
-  const isRedirected = settings.deadLetterTopic !== formerDeadLetterTopic
-  if (isRedirected) keepDeadLetters(metadata, formerDeadLetterTopic)
 
   const plan = { metadata, configs, mainTopics, isBare, starting: [] }
   const topics = new TopicPlanner(metadata, request, configs, isExplicit || !group)
@@ -154,6 +149,7 @@ export function planQueue(
   }
 
   const lacks = (name: string): boolean => completes || ended.includes(name) || !group?.topics.includes(name)
+  const settings = topicSettingsOf(configs)
   const named = queueTopics(groupId, settings)
   // A worker creates no topic for jobs, because the program may be about to create it with other partitions or configs.
   const jobTopics =
@@ -166,6 +162,7 @@ export function planQueue(
   const priorities = [...namesOf(named, 'priority'), ...former].filter(lacks)
   for (const name of priorities) topics.addPriority(name, template)
   for (const name of namesOf(named, 'outcomes')) topics.addOutcomes(name, template, completes)
+  const isRedirected = settings.deadLetterTopic !== topicSettingsOf(stored).deadLetterTopic
   // `configure` names an existing dead-letter topic, or one that the operator is about to create.
   if (completes || (isRedirected && action !== 'configure'))
     for (const name of namesOf(named, 'dead-letters')) topics.addDeadLetters(name, template)
@@ -176,12 +173,6 @@ export function planQueue(
   if (problem !== null) throw new Rejection('INVALID_REQUEST', problem)
   const main = action === 'join' ? mainTopics.filter((name) => image.topicsByName.has(name)) : jobTopics
   return { ...plan, starting: [...new Set([...main.filter(lacks), ...priorities])] }
-}
-
-/** Keeps the brokers' default retention away from a dead-letter topic that its queue leaves. It would delete the old dead letters at once. */
-export function keepDeadLetters(plan: MetadataPlan, name: TopicSettings['deadLetterTopic']): void {
-  if (name && ignoresDefaultRetention(plan.image, name) && plan.findTopic(name) !== null)
-    plan.change(topicResource(name), new Map([['retention.ms', '-1']]), 'implied')
 }
 
 /** A worker cannot choose a dead-letter topic, so its queue gets a valid one whatever its name and topics are. */

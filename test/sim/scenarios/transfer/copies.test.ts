@@ -1,5 +1,6 @@
 /** Backups, bucket restores and mirrors with every kind of state. The invariants are CP1 to CP3 of docs/development/faults.md. */
 import { describe, expect, it } from 'vitest'
+import { MIRROR_SALT_KEY } from '../../../../src/base/mirror-keys.ts'
 import { text } from '../../../../src/index.ts'
 import {
   listRestorePoints,
@@ -167,20 +168,41 @@ it.each(['backup', 'bucket', 'switch'])(
   },
 )
 
-it.each(['redirected', 'destroyed'])('dead letters get no limit when their queue is %s', async (change) => {
-  const world = await CopyWorld.filled()
-  const admin = world.admin(world.east)
-  const set = { 'log.retention.ms': 123_000_000 }
-  await world.run(admin.alterConfigs([{ type: 'broker', name: '', set }]))
-  await world.run(admin.createTopics([{ name: 'failed' }]))
-  await world.run(admin.createQueue('mail', { deadLetterTopic: 'failed' }))
-  if (change === 'destroyed') await world.run(world.client(world.east).jobs('mail').destroy())
-  else await world.run(admin.configureQueue('mail', { deadLetterTopic: 'other' }))
-  const [{ configs }] = await world.run(
-    admin.describeConfigs([{ type: 'topic', name: 'failed' }], { keys: ['retention.ms'] }),
-  )
-  expect(configs[0].value).toBe('-1')
-})
+const DEAD_LETTER_TOPIC = 'errors.deadletterqueue.topic.name'
+const redirect = (admin, groups, topic) =>
+  admin.alterConfigs(groups.map((name) => ({ type: 'group', name, set: { [DEAD_LETTER_TOPIC]: topic } })))
+const WAYS_TO_LEAVE = {
+  redirected: (admin) => admin.configureQueue('mail', { deadLetterTopic: 'other' }),
+  destroyed: (_, client) => client.jobs('mail').destroy(),
+  'redirected by a group config': (admin) => redirect(admin, ['mail'], 'other'),
+  'left without that group config': (admin) => redirect(admin, ['mail'], null),
+  async 'redirected together with another'(admin) {
+    await admin.createQueue('post', { deadLetterTopic: 'failed' })
+    await redirect(admin, ['mail', 'post'], 'other')
+  },
+  'redirected as their topic gets a limit': (admin) =>
+    admin.alterConfigs([
+      { type: 'topic', name: 'failed', set: { 'retention.ms': 999_000_000 } },
+      { type: 'group', name: 'mail', set: { [DEAD_LETTER_TOPIC]: 'other' } },
+    ]),
+}
+
+it.each(Object.keys(WAYS_TO_LEAVE))(
+  'dead letters get no default limit when their queue is %s',
+  async (way) => {
+    const world = await CopyWorld.filled()
+    const admin = world.admin(world.east)
+    const set = { 'log.retention.ms': 123_000_000 }
+    await world.run(admin.alterConfigs([{ type: 'broker', name: '', set }]))
+    await world.run(admin.createTopics([{ name: 'failed' }]))
+    await world.run(admin.createQueue('mail', { deadLetterTopic: 'failed' }))
+    await world.run(WAYS_TO_LEAVE[way](admin, world.client(world.east)))
+    const [{ configs }] = await world.run(
+      admin.describeConfigs([{ type: 'topic', name: 'failed' }], { keys: ['retention.ms'] }),
+    )
+    expect(configs[0].value).toBe(way.endsWith('limit') ? '999000000' : '-1')
+  },
+)
 
 describe('a restore', () => {
   it.each(['backup', 'bucket'])('CP1: from a %s works with a broker of the target down', async (path) => {
@@ -469,6 +491,22 @@ describe('a mirror', () => {
     for (const permanent of [false, true]) await world.run(target.delete('own-value', { permanent }))
     await world.pass(ROUND_MS)
     expect((await world.read(west, 'orders')).flat()).toHaveLength(5)
+  })
+
+  it('reports late keys also if it cannot tell which values were copied', async () => {
+    const world = await CopyWorld.filled()
+    const [source, target] = [world.east, world.west].map((cluster) => world.client(cluster))
+    const instance = await follow(world)
+    await takeOver(world, 'switch')
+    await instance.stop()
+    await world.run(target.keys().delete(MIRROR_SALT_KEY))
+    const findLate = async () =>
+      (await takeOver(world, 'verify')).findings.filter(({ code }) => code === 'late-write')
+    expect(await findLate()).toEqual([])
+    await world.run(source.keys().put('added', '2'))
+    expect(await findLate()).toMatchObject([
+      { severity: 'error', message: expect.stringContaining('may read all keys') },
+    ])
   })
 
   it('reports the keys and schemas that the source takes after the switch, until it returns', async () => {
