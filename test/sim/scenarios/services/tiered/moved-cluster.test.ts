@@ -100,7 +100,7 @@ it.each(['corrupt', 'delete'])(
     const { world, original } = await stoppedWorld('as it was left')
     const { cluster, bucket } = world
     for (const key of bucket.keys(BUCKET, 'restore-points/0000000000000001'))
-      if (!key.endsWith(PIN)) bucket[damage](BUCKET, key)
+      bucket[key.endsWith(PIN) ? 'delete' : damage](BUCKET, key)
     const copy = await world.startOther('copy', cluster.host(1).node.disk.backUp())
     await world.run(copy.admin.deleteTopics(['t']))
     await point(world, copy.admin)
@@ -108,7 +108,7 @@ it.each(['corrupt', 'delete'])(
     await expect(release({}), 'O9').rejects.toThrow('--retired generation-1')
     await cluster.pass(10 * DELAY_MS)
     const findLost = async () =>
-      (await world.findMissing([original])).filter((message) => message.includes('/logs/'))
+      (await world.findMissing([original])).filter((message) => !message.includes('restore-points/'))
     expect(await findLost(), 'O9').toEqual([])
     await release({ retired: ['generation-1'] })
     await cluster.pass(20 * DELAY_MS)
