@@ -12,11 +12,12 @@ import type { RequestOf, ResponseOf } from '../../protocol/apis.ts'
 import { BucketAction } from '../../protocol/messages/remote-logs.ts'
 import { findKept, type ListedPoint, type Points } from './store/kept-points.ts'
 import { PIN, RIVAL_HEARTBEAT } from './store/layout.ts'
+import { unlessLost } from './store/object-format.ts'
 import { readHeartbeat, writeMarker } from './store/ownership.ts'
 import { branchKey } from './store/restore-points.ts'
 import { REHEARSAL, type BucketKeeper } from './bucket-keeper.ts'
 import { silenceMsFor, type Bucket } from './bucket.ts'
-import { describeSite, namesOf } from './site.ts'
+import { describeSite, namesOf, type EarlierSite } from './site.ts'
 
 const PINS_MAX = 100
 
@@ -157,21 +158,33 @@ async function checkRetired(
     if (!names.some((name) => retired.includes(name))) unnamed.set(description, names[0]!)
   }
   for (const number of [...generations].filter((each) => each <= end)) {
-    const last = points.findLast(({ generation, summary }) => generation === number && summary !== null)
-    if (last === undefined) {
+    const place = await findPlace(
+      keeper,
+      points.filter(({ generation }) => generation === number),
+    )
+    if (place === null)
       demand(`an unknown place (generation ${number} has no readable restore point)`, [
         `generation-${number}`,
       ])
-      continue
-    }
-    const site = await keeper.bucketLease.findOtherSite(last.key)
-    if (site !== null) demand(describeSite(site), namesOf(site))
+    else if (place.otherSite !== null) demand(describeSite(place.otherSite), namesOf(place.otherSite))
   }
   if (unnamed.size === 0) return
   const flag = `--retired ${[...new Set([...retired, ...unnamed.values()])].join(' ')}`
   throw invalid(
     `Cannot release earlier generations: they ran at ${[...unnamed.keys()].join(' and ')}, and a cluster that is only stopped there would lose its records. On a copy, release nothing. If no cluster will start there again, pass ${flag}`,
   )
+}
+
+/** Where the last readable point was written, or null if there is none. A point can be lost after its summary was cached. */
+async function findPlace(
+  { bucketLease }: BucketKeeper,
+  points: readonly ListedPoint[],
+): Promise<{ readonly otherSite: EarlierSite | null } | null> {
+  for (const { key } of points.filter(({ summary }) => summary !== null).toReversed()) {
+    const place = await unlessLost(bucketLease.findOtherSite(key).then((otherSite) => ({ otherSite })))
+    if (place !== null) return place
+  }
+  return null
 }
 
 async function describe(

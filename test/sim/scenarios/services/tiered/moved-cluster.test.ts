@@ -116,6 +116,23 @@ it.each(['corrupt', 'delete'])(
   },
 )
 
+it.each(['the last', 'every'])(
+  'O9: a release has a remedy if %s restore point of the original is damaged after it was read',
+  async (which) => {
+    const { world } = await stoppedWorld('as it was left')
+    const { cluster, bucket } = world
+    const copy = await world.startOther('copy', cluster.host(1).node.disk.backUp())
+    await point(world, copy.admin)
+    await world.run(copy.admin.listRestorePoints())
+    const keys = bucket.keys(BUCKET, 'restore-points/0000000000000001-').filter((key) => !key.endsWith(PIN))
+    for (const key of keys.slice(which === 'every' ? 0 : -1)) bucket.corrupt(BUCKET, key)
+    const name = which === 'every' ? 'generation-1' : addressOf(cluster)
+    const release = (options) => world.run(copy.admin.releaseBucketHistory(options))
+    await expect(release({}), 'O9').rejects.toThrow(`--retired ${name}`)
+    await release({ retired: [name] })
+  },
+)
+
 it('O9: releases nothing before a running original has seen the claim of its copy', async () => {
   const { world } = await stoppedWorld('as it was left')
   const { cluster } = world
