@@ -49,6 +49,24 @@ it('M13: brings back the records of one survivor, and empty replacements join wi
   expect(voterIdsOf(survivor)).toEqual([1, 2, 3])
 })
 
+it('M13: a standalone broker starts again after a recovery', async () => {
+  const settings = {
+    'controller.quorum.voters': '',
+    'default.replication.factor': 1,
+    'min.insync.replicas': 1,
+  }
+  const cluster = await start('standalone', { brokers: 1, settings })
+  const [host] = cluster.hosts
+  killAll(cluster)
+  await recover(cluster, host)
+  for (const id of ['b', 'c']) {
+    await cluster.run(cluster.revive(host))
+    await sendEach(cluster, 'orders', [id])
+    if (id === 'b') killAll(cluster)
+  }
+  expect(await readIds(cluster, 'orders')).toEqual([...SENT, 'b', 'c'])
+})
+
 it.each(['before', 'with', 'after'])(
   'M13: two former voters that return %s the survivor lose their votes',
   async (when) => {
