@@ -189,5 +189,5 @@ async function apply(
 
 /** The topic of a subject that TopicRecordNameStrategy has named, such as `orders-com.acme.Order`. A record's name has no dash. */
 function topicBeforeRecord(subject: string): string | null {
-  return /^(?::[^:]*:)?([\w.-]+)-\w+(?:\.\w+)+$/.exec(subject)?.[1] ?? null
+  return /^(?::[^:]*:)?([\w.-]+)-[\w.]+$/.exec(subject)?.[1] ?? null
 }

@@ -145,13 +145,16 @@ describe('no late write is reported', () => {
     expect(await findLate()).toMatchObject([{ subject: 'schemas' }])
   })
 
-  it("for a subject named TOPIC-RECORD, unless the topic is the mirror's", async () => {
-    const { world, registry, findLate } = await afterSwitch(only('orders'))
-    await world.run(registry.register('orders-eu-com.acme.Order', { schema: schemaOf('pay') }))
-    expect(await findLate()).toEqual([])
-    await world.run(registry.register('orders-com.acme.Order', { schema: schemaOf('late') }))
-    expect(await findLate()).toMatchObject([{ subject: 'schemas' }])
-  })
+  it.each(['com.acme.Order', 'Order'])(
+    "for the subject TOPIC-%s, unless the topic is the mirror's",
+    async (record) => {
+      const { world, registry, findLate } = await afterSwitch(only('orders'))
+      await world.run(registry.register(`orders-eu-${record}`, { schema: schemaOf('pay') }))
+      expect(await findLate()).toEqual([])
+      await world.run(registry.register(`orders-${record}`, { schema: schemaOf('late') }))
+      expect(await findLate()).toMatchObject([{ subject: 'schemas' }])
+    },
+  )
 })
 
 describe('a mirror of one topic', () => {
