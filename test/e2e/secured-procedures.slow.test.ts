@@ -85,7 +85,7 @@ beforeAll(async () => {
 
 it('connects the command', async () => {
   const lines = await follow(block('operations', 'profile set'))
-  expect(lines.at(-1).replace('\t', '  ')).toBe(block('operations', 'healthy'))
+  expect(lines.at(-1)).toBe('healthy\t3 brokers, 3 partitions')
 })
 
 it('ends the wait of an upgrade with systemd', async () => {
@@ -101,7 +101,7 @@ it('runs the finalize command in a pod, which has no profile', async () => {
 it('restores a deleted topic', async () => {
   await follow(`seq 10 | millrace produce orders\n${block('backup', 'millrace backup')}`)
   await follow('millrace topic delete orders --yes')
-  await follow(block('backup', '--topic orders --dry-run').replace(' --dry-run', ''))
+  await follow(block('backup', '--topic orders --dry-run'))
   expect(await follow('millrace consume orders --exit-at-end')).toHaveLength(10)
 })
 
