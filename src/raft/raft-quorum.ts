@@ -125,7 +125,7 @@ export class RaftQuorum implements MetadataQuorum {
       new CoreState({
         self: {
           id: options.nodeId,
-          directoryId: options.directoryId ?? standaloneDirectoryId(voters.latest, options.nodeId),
+          directoryId: options.directoryId ?? ZERO_UUID,
           endpoints: options.endpoints ?? [],
         },
         log: new MetadataLogView(log, () => this.#snapshots.ids),
@@ -583,9 +583,4 @@ export class RaftQuorum implements MetadataQuorum {
     this.#recoveryPoint.stop()
     this.#feed.fail(error)
   }
-}
-
-/** A standalone node uses no directory ID, unless a quorum recovery has made it the only voter with one. */
-function standaloneDirectoryId(set: VoterSet, nodeId: number): string {
-  return (set.voters.length === 1 ? set.find(nodeId)?.directoryId : undefined) ?? ZERO_UUID
 }

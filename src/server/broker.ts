@@ -56,7 +56,7 @@ import { BrokerCounters, renderMetrics } from '../broker/http/metrics.ts'
 import type { ScrapeSample } from '../broker/http/scrape-sampler.ts'
 import { mayHaveLost } from '../broker/partitions/kept-data.ts'
 import { describeReplicasBehind } from '../broker/partitions/replicas-behind.ts'
-import { clusterFacts, quorumOptions } from '../broker/cluster/quorum-options.ts'
+import { checkStandalone, clusterFacts, quorumOptions } from '../broker/cluster/quorum-options.ts'
 import { awaitFormerQuorum, awaitObserver } from '../broker/cluster/sole-voter.ts'
 import { removeDeletedLogs, setStraysAside } from '../broker/partitions/stray-logs.ts'
 import { SERVICES } from './services.ts'
@@ -265,6 +265,7 @@ export class Broker {
           expectsMetadata: voterIds.length > 1 && logs.logs().length + logs.quarantined.size > 0,
           cluster: clusterFacts(config, newest),
           beforeStart: async (opened, voters) => {
+            if (peers === null) checkStandalone(config, directory, voters)
             if (copyGuard === null || peers === null) return
             const { nodes, level } = await readStoredCluster(opened, voters)
             await copyGuard.check(nodes)

@@ -122,7 +122,10 @@ async function recoverFrom(
       throw cannotRecover(directory, 'the quorum epoch is exhausted')
     const lostIds = voters.map(({ id }) => id).filter((id) => id !== nodeId)
     const self = { ...voters.find(({ id }) => id === nodeId), id: nodeId, directoryId }
-    if (!isDryRun) await rewrite(ports, opened, { image, founding }, self, { nodeId, lostIds })
+    // A standalone broker has no voter set, and could not start from a directory that has one.
+    const isStandalone = voters.length === 0 && [...image.brokers.keys()].every((id) => id === nodeId)
+    const next = isStandalone ? null : new VoterSet([self])
+    if (!isDryRun) await rewrite(ports, opened, { image, founding }, next, { nodeId, lostIds })
     return {
       nodeId,
       formerVoterIds: lostIds,
@@ -167,7 +170,7 @@ async function rewrite(
   { files, clock }: LogPorts,
   { log, directory, state }: OpenedMetadataLog,
   { image, founding }: { readonly image: ClusterImage; readonly founding: Founding | null },
-  self: Voter,
+  voters: VoterSet | null,
   survivor: QuorumSurvivor,
 ): Promise<void> {
   const id = {
@@ -179,11 +182,7 @@ async function rewrite(
   const receiver = new SnapshotReceiver(files, directory)
   try {
     let position = 0
-    for (const batch of snapshotBatches(
-      { ...id, records, founding },
-      clock.wallTimeMs(),
-      new VoterSet([self]),
-    )) {
+    for (const batch of snapshotBatches({ ...id, records, founding }, clock.wallTimeMs(), voters)) {
       await receiver.write(id, position, batch)
       position += batch.length
     }

@@ -67,6 +67,24 @@ it('M13: a standalone broker starts again after a recovery', async () => {
   expect(await readIds(cluster, 'orders')).toEqual([...SENT, 'b', 'c'])
 })
 
+it.each(['before', 'after'])(
+  "M13: a cluster's node refuses to start standalone %s a recovery",
+  async (when) => {
+    const cluster = await start('no voters')
+    const [host, ...others] = cluster.hosts
+    killAll(cluster)
+    if (when === 'after') await recover(cluster, host)
+    await expect(cluster.run(cluster.revive(host, { 'controller.quorum.voters': '' }))).rejects.toMatchObject(
+      {
+        code: 'BROKER_CLUSTER_UNCLEAR',
+        message: expect.stringContaining('Set controller.quorum.voters'),
+      },
+    )
+    await cluster.run(Promise.all([host, ...others].map((each) => cluster.revive(each))))
+    expect(await readIds(cluster, 'orders')).toEqual(SENT)
+  },
+)
+
 it.each(['before', 'with', 'after'])(
   'M13: two former voters that return %s the survivor lose their votes',
   async (when) => {
