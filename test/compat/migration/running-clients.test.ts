@@ -70,7 +70,10 @@ it.skipIf(javaClient.missing !== null || librdkafka.missing !== null)(
     const address = await movableAddress(east)
     const [source, target] = [clientOf(east), clientOf(west)]
     const sides = ['dr', '--source', east.bootstrap[0], '-b', west.bootstrap[0]]
-    await source.admin().createTopics([{ name: 'orders', partitions: 1 }])
+    // The worker would create its dead-letter topic after the mirror has stopped, and a switch refuses to leave that behind.
+    await source
+      .admin()
+      .createTopics(['orders', 'workers-dead-letters'].map((name) => ({ name, partitions: 1 })))
     await source.admin().configureQueue('workers', { from: 'beginning', delays: true })
     const producer = source.producer({ transactionalId: 'shop' })
     const headers = { 'millrace-not-before': `${Date.now() + 86_400_000}` }
