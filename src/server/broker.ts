@@ -25,7 +25,7 @@ import { CopyGuard } from '../broker/cluster/copy-guard.ts'
 import { addressHash } from '../broker/cluster/node-address.ts'
 import { advertisedAddresses, endpointsOf } from '../broker/cluster/registration.ts'
 import { findMigrationRefusal, surveyNodes } from '../broker/cluster/migration-guard.ts'
-import { readStoredCluster } from '../broker/cluster/stored-cluster.ts'
+import { checkStandalone, readStoredCluster } from '../broker/cluster/stored-cluster.ts'
 import { describeAwaitedVote, VoteRenewal } from '../broker/cluster/vote-renewal.ts'
 import { FeatureSupport } from '../broker/cluster/feature-support.ts'
 import { BrokerComponents, type BrokerResources } from './broker-components.ts'
@@ -56,7 +56,7 @@ import { BrokerCounters, renderMetrics } from '../broker/http/metrics.ts'
 import type { ScrapeSample } from '../broker/http/scrape-sampler.ts'
 import { mayHaveLost } from '../broker/partitions/kept-data.ts'
 import { describeReplicasBehind } from '../broker/partitions/replicas-behind.ts'
-import { checkStandalone, clusterFacts, quorumOptions } from '../broker/cluster/quorum-options.ts'
+import { clusterFacts, quorumOptions } from '../broker/cluster/quorum-options.ts'
 import { awaitFormerQuorum, awaitObserver } from '../broker/cluster/sole-voter.ts'
 import { removeDeletedLogs, setStraysAside } from '../broker/partitions/stray-logs.ts'
 import { SERVICES } from './services.ts'
@@ -265,7 +265,7 @@ export class Broker {
           expectsMetadata: voterIds.length > 1 && logs.logs().length + logs.quarantined.size > 0,
           cluster: clusterFacts(config, newest),
           beforeStart: async (opened, voters) => {
-            if (peers === null) checkStandalone(config, directory, voters)
+            if (peers === null) await checkStandalone(opened, voters, config.nodeId)
             if (copyGuard === null || peers === null) return
             const { nodes, level } = await readStoredCluster(opened, voters)
             await copyGuard.check(nodes)

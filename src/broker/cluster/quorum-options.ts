@@ -7,9 +7,7 @@ import type { MetadataRecordKind } from '../../metadata/records.ts'
 import { snapshotRecords } from '../../metadata/snapshot.ts'
 import type { ClusterFacts } from '../../raft/core-state.ts'
 import { RAFT_SETTINGS, type RaftQuorumOptions } from '../../raft/raft-options.ts'
-import type { Voter } from '../../raft/voter-set.ts'
 import type { Peers } from '../../rpc/peers.ts'
-import { BrokerError } from '../broker-error.ts'
 import type { BrokerConfig } from '../config/broker-config.ts'
 import type { BoundListener } from '../config/listener-spec.ts'
 import { endpointsOf } from './registration.ts'
@@ -47,15 +45,6 @@ function fetchWaitMs(fetchTimeoutMs: number, isInProcess: boolean): number {
   const { fetchWaitMs: defaultMs, retryMs } = RAFT_SETTINGS
   if (!isInProcess && defaultMs + retryMs <= fetchTimeoutMs) return defaultMs
   return Math.min(defaultMs, Math.floor(fetchTimeoutMs / 4))
-}
-
-/** A node without `controller.quorum.voters` talks to no other. In a cluster's directory it would wait forever, or lead beside that cluster. */
-export function checkStandalone({ nodeId }: BrokerConfig, directory: string, voters: readonly Voter[]): void {
-  if (voters.every(({ id, directoryId }) => id === nodeId && directoryId === ZERO_UUID)) return
-  throw new BrokerError(
-    'BROKER_CLUSTER_UNCLEAR',
-    `Cannot start a standalone broker from ${directory}: it belongs to a quorum with the voters ${voters.map(({ id }) => id).join(', ')}. Set controller.quorum.voters as on the cluster's other nodes, or to ${nodeId}@HOST:PORT if there are none`,
-  )
 }
 
 export function quorumOptions(

@@ -3,11 +3,13 @@
  * image has them only after a leader is found.
  */
 import { ByteReader } from '../../bytes/byte-reader.ts'
+import { ZERO_UUID } from '../../bytes/uuid.ts'
 import { MILLRACE_VERSION } from '../../metadata/features.ts'
 import { decodeMetadataRecord } from '../../metadata/records.ts'
 import { committedBatches } from '../../raft/log-reader.ts'
 import type { OpenedMetadataLog } from '../../raft/metadata-log.ts'
 import type { Endpoint, Voter } from '../../raft/voter-set.ts'
+import { BrokerError } from '../broker-error.ts'
 
 const READ_BYTES = 1024 * 1024
 /** The types of Kafka's RegisterBrokerRecord and FeatureLevelRecord. Other records are not decoded, which would double the cost of the replay. */
@@ -57,4 +59,25 @@ export async function readStoredCluster(
     endpoints.length === 0 ? [] : [{ id, endpoints }],
   )
   return { nodes, level }
+}
+
+/**
+ * A node without `controller.quorum.voters` talks to no other. In a cluster's directory it would wait forever, or lead beside that cluster.
+ * @throws {BrokerError} `BROKER_CLUSTER_UNCLEAR`
+ */
+export async function checkStandalone(
+  opened: OpenedMetadataLog,
+  voters: readonly Voter[],
+  nodeId: number,
+): Promise<void> {
+  const isSoleVoter = voters.every(({ id, directoryId }) => id === nodeId && directoryId === ZERO_UUID)
+  // A quorum that never had a second voter stores no voter set. Its other brokers have never stood for election.
+  const hasStood = [opened.state.leaderId, opened.state.votedId].includes(nodeId)
+  const isAlone = async (): Promise<boolean> =>
+    (await readStoredCluster(opened, voters)).nodes.every(({ id }) => id === nodeId)
+  if (isSoleVoter && (hasStood || (await isAlone()))) return
+  throw new BrokerError(
+    'BROKER_CLUSTER_UNCLEAR',
+    `Cannot start a standalone broker from ${opened.directory}: it belongs to a cluster. Set controller.quorum.voters as on the cluster's other nodes, or to ${nodeId}@HOST:PORT if it never had any`,
+  )
 }

@@ -85,6 +85,19 @@ it.each(['before', 'after'])(
   },
 )
 
+it.each(['close', 'crash', 'power cut'])(
+  'M13: a broker beside a sole voter refuses to start standalone after a %s',
+  async (death) => {
+    const cluster = await start('sole voter', { settings: { 'controller.quorum.voters': `1@b1:${PORT}` } })
+    const host = cluster.host(2)
+    await expect(cluster.restart(host, death, { 'controller.quorum.voters': '' })).rejects.toMatchObject({
+      code: 'BROKER_CLUSTER_UNCLEAR',
+    })
+    await cluster.run(cluster.revive(host))
+    expect(await readIds(cluster, 'orders')).toEqual(SENT)
+  },
+)
+
 it.each(['before', 'with', 'after'])(
   'M13: two former voters that return %s the survivor lose their votes',
   async (when) => {
