@@ -215,7 +215,9 @@ export class Fetcher {
     // leader. A leader that is cut off from the controller can be replaced without knowing it. That old leader still
     // responds without an error if the fetch has no wait time, or if any requested partition has records.
     if (plans.size > 0) this.#cluster.metadata.keepFresh(nowMs, CUT_OFF_CHECK_MS)
-    for (const [link, plan] of plans) this.#fetch(link, plan, brokersWithFullBuffers.has(plan.nodeId), nowMs)
+    for (const [link, plan] of plans)
+      if (!this.#keepsLaneFree(plan, nowMs))
+        this.#fetch(link, plan, brokersWithFullBuffers.has(plan.nodeId), nowMs)
     if (this.#config.rack !== null) return
     for (const [link, fetch] of this.#inFlight) {
       const offset = fetch.maxBytes <= buffer.aheadBytes ? this.#findGuess(link, fetch, nowMs) : null
@@ -253,21 +255,38 @@ export class Fetcher {
 
   /**
    * Frees a connection for each partition whose next fetch is urgent (`needsPromptFetch`), for example after a seek. If
-   * both connections to the partition's broker are busy, the fetch on the second connection is abandoned. The
-   * partitions of the abandoned fetch are requested again.
+   * both connections to the partition's broker are busy, one fetch is abandoned, a long poll if there is one. Its
+   * partitions are requested again.
    *
    * A partition that has caught up instead waits for a brief fetch. Such fetches leave out most partitions, so both lanes are often
-   * busy, and each record of a quiet partition could cost a new connection.
+   * busy, and each record of a quiet partition could cost a new connection. A backlog waits for a brief fetch of another backlog.
    */
   #freeLaneForPromptFetch(nowMs: number): void {
     for (const partition of this.#partitions) {
       if (!partition.needsPromptFetch || !canBeFetched(partition) || partition.notBeforeMs > nowMs) continue
       const lanes = this.#lanesTo(sourceOf(this.#cluster, partition, nowMs), nowMs)
       if (lanes === null || lanes.some((lane) => !this.#inFlight.has(lane))) continue
-      const isBrief = (lane: BrokerLink): boolean => this.#inFlight.get(lane)!.maxWaitMs <= OMITTING_WAIT_MS
-      if (this.#buffer.limitOf(partition) === 0 || (!partition.isBehind && lanes.some(isBrief))) continue
-      this.#abandon(lanes.at(-1)!)
+      const endsSoon = (lane: BrokerLink): boolean =>
+        this.#isBrief(lane) &&
+        (!partition.isBehind || this.#inFlight.get(lane)!.requested.some((one) => one.partition.isBehind))
+      if (this.#buffer.limitOf(partition) === 0 || lanes.some(endsSoon)) continue
+      this.#abandon(lanes.findLast((lane) => !this.#isBrief(lane)) ?? lanes.at(-1)!)
     }
+  }
+
+  /** Whether partitions that have caught up wait for a brief fetch instead of taking the last lane, which a backlog will soon need. */
+  #keepsLaneFree({ nodeId, partitions }: PlannedFetch, nowMs: number): boolean {
+    if (partitions.some(({ isBehind }) => isBehind)) return false
+    return (
+      this.#lanesTo(nodeId, nowMs)!.some((lane) => this.#isBrief(lane)) &&
+      this.#partitions.some(
+        (one) => one.isBehind && !one.isPaused && sourceOf(this.#cluster, one, nowMs) === nodeId,
+      )
+    )
+  }
+
+  #isBrief(lane: BrokerLink): boolean {
+    return (this.#inFlight.get(lane)?.maxWaitMs ?? Infinity) <= OMITTING_WAIT_MS
   }
 
   /** Abandons the fetches in flight on a link, and closes its connection. */

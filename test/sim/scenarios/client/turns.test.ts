@@ -6,6 +6,7 @@ import { expect, it, vi } from 'vitest'
 import { Admin } from '../../../../src/client/admin/admin.ts'
 import { ClientError } from '../../../../src/client/client-error.ts'
 import { ReadyLink } from '../../../../src/client/cluster/broker-link.ts'
+import { Cluster } from '../../../../src/client/cluster/cluster.ts'
 import { AssignedPartition } from '../../../../src/client/consumer/assigned-partition.ts'
 import { FetchedChunk } from '../../../../src/client/consumer/fetched-chunk.ts'
 import { ScriptedLog } from '../../../client/scripted-log.ts'
@@ -215,6 +216,23 @@ it.each([0, 1].flatMap((lane) => [100 * KIB, 32 * KIB * KIB].map((bytes) => [lan
     expect(count).toBe(2000)
   },
 )
+
+it.each([24, 48])('keeps its connections while %i backlogs end one by one', async (partitions) => {
+  await using scene = await startScene({ old: partitions })
+  const writer = scene.driver.producer({ batchBytesMax: 2 * KIB })
+  const records = range(partitions).flatMap((partition) =>
+    range(4 + 4 * partition).map(() => ({ topic: 'old', partition, value: 'x'.repeat(VALUE_BYTES) })),
+  )
+  await scene.world.run(writer.sendAll(records))
+  using closings = vi.spyOn(Cluster.prototype, 'closeLink')
+  const options = { group: 'g', topics: ['old'], from: 'beginning', prefetchBytesMax: partitions * KIB }
+  const consumer = scene.world.client('a').consumer(options)
+  let count = 0
+  void consumer.run(() => scene.sleep(5).then(() => void count++))
+  for (let step = 0; step < 600 && count < records.length; step++) await scene.world.clock.advance(100)
+  expect(count).toBe(records.length)
+  expect(closings.mock.calls.length).toBeLessThan(40)
+})
 
 it.each(['is paused at a bad record', 'has a deserializer that hangs'])(
   'gives a large batch its turn beside a backlog that %s',
