@@ -25,4 +25,13 @@ export const ACCEPTED_CHANGES: readonly AcceptedChange[] = [
       'one fetch reserved a small buffer whole, so the other partitions waited instead of using the second connection',
     note: 'Allow two fetch connections to each broker',
   },
+  {
+    measure: 'requests',
+    covers: (program) =>
+      program.kind === 'read' &&
+      program.reader !== 'queue' &&
+      (program.prefetchBytesMax ?? Infinity) < program.partitions * (program.records.batchBytesMax ?? 0),
+    reason: 'one fetch filled the buffer from a few partitions, and the others waited',
+    note: 'With less than a batch of each partition, it also sends more fetches',
+  },
 ]
