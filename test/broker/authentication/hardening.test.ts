@@ -1,5 +1,6 @@
 /** Password floods, token revocation, the audit log's bounds, and credentials as people write them. */
 import { get } from 'node:http'
+import { setTimeout as sleep } from 'node:timers/promises'
 import { exportJWK, generateKeyPair, SignJWT } from 'jose'
 import { describe, expect, it, onTestFinished, vi } from 'vitest'
 import { CredentialStore } from '../../../src/broker/authentication/credential-store.ts'
@@ -7,6 +8,7 @@ import { PasswordQueue } from '../../../src/broker/authentication/password-queue
 import { TokenVerifier } from '../../../src/broker/authentication/token-verifier.ts'
 import { flagsOf } from '../../../src/broker/config/broker-config.ts'
 import { parseJaasUsers, parseUserList } from '../../../src/base/jaas.ts'
+import { loadModule } from '../../../src/base/module-loads.ts'
 import { cryptographyOf } from '../../../src/env/crypto.ts'
 import { lineLogger } from '../../../src/env/node/node-logger.ts'
 import { Simulation } from '../../../src/env/sim/simulation.ts'
@@ -133,16 +135,14 @@ describe('Tokens', () => {
     const { cluster, admin } = await startSecured({ brokers: 3, settings })
     const sign = (user) => {
       const nowMs = cluster.simulation.env('b1').clock.wallTimeMs()
-      return cluster.run(
-        signScopedToken(
-          SECRET,
-          user,
-          { topics: [], groups: [], operations: ['READ'] },
-          nowMs,
-          nowMs + 3_600_000,
-        ),
-      )
+      const scope = { topics: [], groups: [], operations: ['READ'] }
+      return signScopedToken(SECRET, user, scope, nowMs, nowMs + 3_600_000)
     }
+    // `jose` takes real time, during which no simulated time may pass. The sleep stands for a busy machine.
+    const { verify } = TokenVerifier.prototype
+    using _ = vi.spyOn(TokenVerifier.prototype, 'verify').mockImplementation(function (token) {
+      return loadModule(() => sleep(300).then(() => verify.call(this, token)))
+    })
     const connect = async (token) =>
       logIn(await cluster.rawClient(cluster.host(2), 'raw'), { token }, (promise) => cluster.run(promise))
     const token = await sign('page')
