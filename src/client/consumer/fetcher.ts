@@ -51,6 +51,8 @@ import { FetchResponses, type FetchConfig, type SentFetch } from './fetch-respon
 const FULL_BUFFER_WAIT_MS = 10
 /** The same while the broker's other connection is free, or there is no room to read ahead. */
 const OMITTING_WAIT_MS = 100
+/** How long other partitions rely on a brief fetch to end, in ms. After that, its connection may have gone silent. */
+const OVERDUE_MS = 300
 
 /** The number of fetch connections (lanes) per broker: one for regular fetches, and one for those that cannot wait behind a long poll. */
 const LANE_COUNT = 2
@@ -75,6 +77,8 @@ interface InFlightFetch extends SentFetch {
   /** The memory that the fetch has borrowed. A fetch that may wait for records borrows none. */
   readonly reservedBytes: number
   readonly nodeId: number
+  /** When a brief fetch should have ended, on the monotonic clock. */
+  readonly overdueAtMs: number
   /** Whether the fetch has completed or was abandoned. A response that arrives later is ignored. */
   isDropped: boolean
   /**
@@ -259,7 +263,8 @@ export class Fetcher {
    * partitions are requested again.
    *
    * A partition that has caught up instead waits for a brief fetch. Such fetches leave out most partitions, so both lanes are often
-   * busy, and each record of a quiet partition could cost a new connection. A backlog waits for a brief fetch of another backlog.
+   * busy, and each record of a quiet partition could cost a new connection. A backlog waits for a brief fetch of another backlog,
+   * until that is overdue.
    */
   #freeLaneForPromptFetch(nowMs: number): void {
     for (const partition of this.#partitions) {
@@ -267,10 +272,12 @@ export class Fetcher {
       const lanes = this.#lanesTo(sourceOf(this.#cluster, partition, nowMs), nowMs)
       if (lanes === null || lanes.some((lane) => !this.#inFlight.has(lane))) continue
       const endsSoon = (lane: BrokerLink): boolean =>
-        this.#isBrief(lane) &&
-        (!partition.isBehind || this.#inFlight.get(lane)!.requested.some((one) => one.partition.isBehind))
+        partition.isBehind
+          ? this.#inFlight.get(lane)!.requested.some((one) => one.partition.isBehind) &&
+            this.#mayWaitFor(lane, nowMs)
+          : this.#isBrief(lane)
       if (this.#buffer.limitOf(partition) === 0 || lanes.some(endsSoon)) continue
-      this.#abandon(lanes.findLast((lane) => !this.#isBrief(lane)) ?? lanes.at(-1)!)
+      this.#abandon(lanes.findLast((lane) => !this.#mayWaitFor(lane, nowMs)) ?? lanes.at(-1)!)
     }
   }
 
@@ -278,11 +285,20 @@ export class Fetcher {
   #keepsLaneFree({ nodeId, partitions }: PlannedFetch, nowMs: number): boolean {
     if (partitions.some(({ isBehind }) => isBehind)) return false
     return (
-      this.#lanesTo(nodeId, nowMs)!.some((lane) => this.#isBrief(lane)) &&
+      this.#lanesTo(nodeId, nowMs)!.some((lane) => this.#mayWaitFor(lane, nowMs)) &&
       this.#partitions.some(
         (one) => one.isBehind && !one.isPaused && sourceOf(this.#cluster, one, nowMs) === nodeId,
       )
     )
+  }
+
+  /** Whether a lane holds a brief fetch that is not overdue. If so, a round of fetches follows when it becomes overdue. */
+  #mayWaitFor(lane: BrokerLink, nowMs: number): boolean {
+    if (!this.#isBrief(lane)) return false
+    const { overdueAtMs } = this.#inFlight.get(lane)!
+    if (nowMs >= overdueAtMs) return false
+    this.#alarm.set(overdueAtMs)
+    return true
   }
 
   #isBrief(lane: BrokerLink): boolean {
@@ -379,6 +395,7 @@ export class Fetcher {
       reservedBytes,
       nodeId,
       maxWaitMs,
+      overdueAtMs: nowMs + OVERDUE_MS,
       guessedOffset: null,
       isDropped: false,
       next: null,

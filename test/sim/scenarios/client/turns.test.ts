@@ -234,6 +234,34 @@ it.each([24, 48])('keeps its connections while %i backlogs end one by one', asyn
   expect(closings.mock.calls.length).toBeLessThan(40)
 })
 
+it.each([0, 1, 2, 3, 4, 5])('reads on if brief fetch %i of a backlog gets no response', async (skipped) => {
+  await using scene = await startScene({ old: 24, live: 1 })
+  const writer = scene.driver.producer({ batchBytesMax: 2 * KIB })
+  const records = range(24).flatMap((partition) =>
+    range(20 + 8 * partition).map(() => ({ topic: 'old', partition, value: 'x'.repeat(VALUE_BYTES) })),
+  )
+  await scene.world.run(writer.sendAll(records))
+  const options = { group: 'g', topics: ['old', 'live'], from: 'beginning', prefetchBytesMax: 48 * KIB }
+  const consumer = scene.world.client('a').consumer(options)
+  const counts = { old: 0, live: 0 }
+  void consumer.run(({ topic }) => scene.sleep(2).then(() => void counts[topic]++))
+  await scene.world.run(() => counts.old > 300)
+
+  const { request } = ReadyLink.prototype
+  let [silent, seen] = [null, 0]
+  using _ = vi.spyOn(ReadyLink.prototype, 'request').mockImplementation(function (api, body, ...rest) {
+    const isBrief = api === 'Fetch' && body.maxWaitMs <= 100
+    const isOfBacklog = isBrief && body.topics.length === 1 && body.topics[0].partitions[0].fetchOffset > 0
+    if (isOfBacklog && seen++ === skipped) silent = { link: this }
+    return this === silent?.link ? new Promise(() => {}) : request.call(this, api, body, ...rest)
+  })
+  await scene.world.run(() => silent !== null)
+  await scene.world.clock.advance(1000)
+  await scene.send(['now'], 0, 'live')
+  await scene.world.clock.advance(1000)
+  expect(counts.live).toBe(1)
+})
+
 it.each(['is paused at a bad record', 'has a deserializer that hangs'])(
   'gives a large batch its turn beside a backlog that %s',
   async (fault) => {
