@@ -25,6 +25,8 @@ export async function runReaders(run: Run, program: Reading): Promise<void> {
   const partitions = new Map<string, { handledMs: number; endOffset: number }>()
 
   let killedName: string | null = null
+  // The fault hits the reader of the live topic. Two builds can assign it to different members.
+  let liveName = names[0]!
   const handle = async (name: string, record: ConsumerRecord, signal: AbortSignal | null) => {
     // A killed reader's code still runs on the clock of this program, but its process would not.
     if (name === killedName) await new Promise(() => undefined)
@@ -38,6 +40,7 @@ export async function runReaders(run: Run, program: Reading): Promise<void> {
     if (reader !== 'queue' && offset > last.endOffset) run.add('misordered', topic)
     if (!values[topic as keyof typeof values].matches(index, record.value)) run.add('corrupt', topic)
     seen.add(`${topic} ${index}`)
+    if (topic === 'live') liveName = name
     handledCount++
     if (signal !== null) tasks.start(signal)
     if (handlerMs !== undefined) await run.sleep(handlerMs)
@@ -82,11 +85,13 @@ export async function runReaders(run: Run, program: Reading): Promise<void> {
   const totalCount = records.count + live.count
   await run.measureMemory(async () => {
     const stops = names.map(start)
-    void run.inject(names[0]!, program.fault).then(() => {
-      killedName = names[0]!
-      tasks.forget()
-      stops[0] = start('successor')
-    })
+    void run
+      .inject(() => liveName, program.fault)
+      .then(() => {
+        killedName = liveName
+        tasks.forget()
+        stops[names.indexOf(killedName)] = start('successor')
+      })
     for (let index = 0; index < live.count; index += callRecords)
       void run
         .sleep(dueMs(index))

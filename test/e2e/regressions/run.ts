@@ -84,9 +84,13 @@ export class Run extends Tally {
   }
 
   /** Kills a client's process or resets its connections, when the fault is due. Resolves only after a kill. */
-  async inject(name: string, fault: { kind: 'kill' | 'reset'; atMs: number } | undefined): Promise<void> {
+  async inject(
+    nameOf: () => string,
+    fault: { kind: 'kill' | 'reset'; atMs: number } | undefined,
+  ): Promise<void> {
     const { simulation, hosts } = this.cluster
     if (fault !== undefined) await this.sleep(fault.atMs)
+    const name = nameOf()
     if (fault?.kind === 'kill') return simulation.node(name).crash()
     if (fault?.kind === 'reset') for (const host of hosts) simulation.network.reset(name, host.name)
     await new Promise(() => undefined)

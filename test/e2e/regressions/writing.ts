@@ -54,7 +54,7 @@ async function write(run: Run, name: string, writer: Writer) {
   const startMs = run.nowMs
   const calls = Promise.all(Array.from({ length: writer.callsInFlight }, call))
   const closed = calls.then(() => client.close())
-  await run.finish(name, Promise.race([closed, run.inject(name, fault)]))
+  await run.finish(name, Promise.race([closed, run.inject(() => name, fault)]))
   run.raise('durationMs', name, run.nowMs - startMs)
 
   return async () => {
