@@ -30,7 +30,8 @@ export const ACCEPTED_CHANGES: readonly AcceptedChange[] = [
     covers: (program) =>
       program.kind === 'read' &&
       program.reader !== 'queue' &&
-      (program.prefetchBytesMax ?? Infinity) < program.partitions * (program.records.batchBytesMax ?? 0),
+      (program.prefetchBytesMax ?? Infinity) <
+        program.partitions * Math.max(program.records.batchBytesMax ?? 0, program.records.valueBytes),
     reason: 'one fetch filled the buffer from a few partitions, and the others waited',
     note: 'With less than a batch of each partition, it also sends more fetches',
   },
