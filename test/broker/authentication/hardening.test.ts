@@ -140,7 +140,7 @@ describe('Tokens', () => {
     }
     // `jose` takes real time, during which no simulated time may pass. The sleep stands for a busy machine.
     const { verify } = TokenVerifier.prototype
-    using _ = vi.spyOn(TokenVerifier.prototype, 'verify').mockImplementation(function (token) {
+    using checks = vi.spyOn(TokenVerifier.prototype, 'verify').mockImplementation(function (token) {
       return loadModule(() => sleep(300).then(() => verify.call(this, token)))
     })
     const connect = async (token) =>
@@ -157,6 +157,7 @@ describe('Tokens', () => {
     await cluster.untilWhole()
     await expect(connect(token)).rejects.toThrow()
     await connect(await sign('page'))
+    expect(checks).toHaveBeenCalledTimes(4)
   })
 
   it('need no kid while there are two keys, and an empty key set replaces none', async () => {

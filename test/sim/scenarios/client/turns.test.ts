@@ -249,7 +249,7 @@ it.each([0, 1, 2, 3, 4, 5])('reads on if brief fetch %i of a backlog gets no res
 
   const { request } = ReadyLink.prototype
   let [silent, seen] = [null, 0]
-  using _ = vi.spyOn(ReadyLink.prototype, 'request').mockImplementation(function (api, body, ...rest) {
+  using requests = vi.spyOn(ReadyLink.prototype, 'request').mockImplementation(function (api, body, ...rest) {
     const isBrief = api === 'Fetch' && body.maxWaitMs <= 100
     const isOfBacklog = isBrief && body.topics.length === 1 && body.topics[0].partitions[0].fetchOffset > 0
     if (isOfBacklog && seen++ === skipped) silent = { link: this }
@@ -259,6 +259,7 @@ it.each([0, 1, 2, 3, 4, 5])('reads on if brief fetch %i of a backlog gets no res
   await scene.world.clock.advance(1000)
   await scene.send(['now'], 0, 'live')
   await scene.world.clock.advance(1000)
+  expect(requests).toHaveBeenCalled()
   expect(counts.live).toBe(1)
 })
 
