@@ -13,6 +13,7 @@ import { lineLogger } from '../../../src/env/node/node-logger.ts'
 import { NodeNetwork } from '../../../src/env/node/node-network.ts'
 import { writeMaskedHeader } from '../../../src/env/node/websocket-connection.ts'
 import { collectGarbage } from '../../support/held-memory.ts'
+import { IS_WINE } from '../../support/systems.ts'
 
 const LIMITS: ListenLimits = {
   messageBytesMax: 1024 * 1024,
@@ -485,7 +486,9 @@ describe('NodeListener over HTTP and WebSocket', () => {
       const webSocket = open(server)
       await once(webSocket, 'open')
       webSocket.send(data)
-      expect(((await once(webSocket, 'close')) as [number])[0]).toBe(code)
+      // Under Wine, a reset discards what has not been read, which can be the close frame.
+      const codes = IS_WINE && code === 1009 ? [code, 1006] : [code]
+      expect(codes).toContain((await once(webSocket, 'close'))[0])
     }
   })
 

@@ -1,12 +1,14 @@
 import { expect, it, onTestFinished } from 'vitest'
 import { nodeEnv } from '../../../src/env/node/index.ts'
 import { createAuthority, issueCertificate } from '../../../src/env/node/tls/local-ca.ts'
+import { IS_WINE } from '../../support/systems.ts'
 
 const { network } = nodeEnv()
 const SIZES = { messageBytesMax: 2 ** 20, sendHighWaterBytes: 2 ** 20 }
 const TIMES = { handshakeMs: 60_000, idleMs: 60_000, messageMs: 60_000, sendStallMs: 60_000 }
 
-it.each([
+// Under Wine, a socket that is destroyed during a write sends no reset.
+it.skipIf(IS_WINE).each([
   ['tcp', false],
   ['tcp', true],
   ['ws', false],
