@@ -25,10 +25,15 @@ export async function succeed(command: string, args: readonly string[], options 
 /** As Node's images, it has a user `node` with ID 1000, and Node in /usr/local. */
 export async function createDebianRoot(): Promise<string> {
   const root = join(temporaryDirectory('debian'), 'root')
-  const cached = join(CACHE, 'debian')
+  const cached = join(CACHE, 'debian-root')
   if (!existsSync(cached)) {
     const draft = `${cached}.${process.pid}`
-    await succeed('debootstrap', ['--variant=minbase', '--include=systemd,dbus', 'bookworm', draft])
+    await succeed('debootstrap', [
+      '--variant=minbase',
+      '--include=systemd,dbus,libatomic1',
+      'bookworm',
+      draft,
+    ])
     renameSync(draft, cached)
   }
   await succeed('cp', ['--archive', cached, root])
