@@ -2,6 +2,7 @@
 import type { RequestOf } from '../../../protocol/apis.ts'
 import type { ErrorName } from '../../../protocol/errors.ts'
 import type { Partition } from '../../../replication/partition.ts'
+import { findClientLibrary } from '../../client-software.ts'
 import type { BrokerServices, RequestContext } from '../../services.ts'
 import type { ConsumerSession, Wanted } from './consumer-session.ts'
 import { findCloserReplica } from './read-replica.ts'
@@ -28,7 +29,7 @@ export interface Target {
   /** Why the partition cannot be read; null when it can. */
   readonly error: ErrorName | null
   readonly divergingEpoch: { epoch: number; endOffset: number } | null
-  /** A replica that is nearer to the consumer, or -1. */
+  /** The replica that the consumer should read from instead, or -1. */
   readonly closerReplica: number
 }
 
@@ -46,6 +47,8 @@ export function resolve(
   // Do not redirect a WebSocket client to a closer replica if all brokers share one WebSocket address. The client cannot choose a
   // broker, and could come back to this one forever.
   const mayBeSent = context.transport !== 'websocket' || services.config.webSocketAddress === null
+  // librdkafka stays at a replica to which a hint has redirected it, whatever error it gets there (replacement-hint.ts).
+  const isSentBack = needsLeader && mayChoose && findClientLibrary(context) === 'librdkafka'
   const access = context.isInternal === true ? null : services.authorizer.accessOf(context, 'Fetch')
   return wanted.map((each): Target => {
     const { request } = each
@@ -53,18 +56,28 @@ export function resolve(
     if (topicName === null) return refusedTarget(each, topicName, 'UNKNOWN_TOPIC_ID')
     if (access?.check('READ', 'TOPIC', topicName) === false)
       return refusedTarget(each, null, 'TOPIC_AUTHORIZATION_FAILED')
-    const found = needsLeader
-      ? services.partitions.lookup(topicName, request.partition)
-      : services.partitions.lookupReplica(topicName, request.partition)
+    const found =
+      needsLeader && !isSentBack
+        ? services.partitions.lookup(topicName, request.partition)
+        : services.partitions.lookupReplica(topicName, request.partition)
     if (typeof found === 'string') return refusedTarget(each, topicName, found)
     if (!found.isLeader && !found.isFollower) return refusedTarget(each, topicName, 'NOT_LEADER_OR_FOLLOWER')
     const { visibleEndOffset: highWatermark, leaderEpoch } = found
     const { error, divergingEpoch } = check(found, request)
     const isValid = error === null && divergingEpoch === null
-    const closerReplica =
-      rack !== null && mayBeSent && isValid && found.isLeader
-        ? findCloserReplica(services.image(), services.config.nodeId, found, rack, request.fetchOffset)
-        : NONE
+    let closerReplica = NONE
+    if (isSentBack && !found.isLeader) {
+      // The error makes a client with an old epoch or offset update its metadata.
+      if (!isValid || found.leaderId === null) return refusedTarget(each, topicName, 'NOT_LEADER_OR_FOLLOWER')
+      closerReplica = found.leaderId
+    } else if (rack !== null && mayBeSent && isValid && found.isLeader)
+      closerReplica = findCloserReplica(
+        services.image(),
+        services.config.nodeId,
+        found,
+        rack,
+        request.fetchOffset,
+      )
     return {
       wanted: each,
       request,

@@ -68,6 +68,29 @@ it.each(['kgo', 'kafka-python', 'millrace'])('does not redirect %s', async (name
   expect(await listHints(name, '1.0.0')).toEqual([ERROR, ERROR, ERROR, ERROR])
 })
 
+it.each([
+  ['librdkafka', {}, 'replica 1'],
+  ['librdkafka', { currentLeaderEpoch: -1 }, 'replica 1'],
+  ['librdkafka', { currentLeaderEpoch: 7 }, ERROR],
+  ['librdkafka', { fetchOffset: 9 }, ERROR],
+  ['apache-kafka-java', {}, ERROR],
+  ['kgo', {}, ERROR],
+])('a follower responds to %s with %j by %s', async (clientSoftwareName, changes, expected) => {
+  const { cluster, others } = await start()
+  const raw = await cluster.rawClient(others[0])
+  await cluster.run(raw.call('ApiVersions', 3, { clientSoftwareName, clientSoftwareVersion: '2.17.0' }))
+  const partitions = [
+    { partition: 0, fetchOffset: 0, currentLeaderEpoch: 0, partitionMaxBytes: 1000, ...changes },
+  ]
+  const startMs = cluster.simulation.nowMs
+  const { responses } = await cluster.run(
+    raw.call('Fetch', 12, { maxWaitMs: 5000, minBytes: 1, topics: [{ topic: 'orders', partitions }] }),
+  )
+  const [{ errorCode, records, preferredReadReplica }] = responses[0].partitions
+  expect(errorCode === 0 ? `replica ${preferredReadReplica}` : errorByCode(errorCode).name).toBe(expected)
+  expect([records.length, cluster.simulation.nowMs - startMs < 1000]).toEqual([0, true])
+})
+
 it('gives a worker hints without taking its job', async () => {
   const { cluster, others, loseQuorum } = await start()
   const client = cluster.client('worker')
