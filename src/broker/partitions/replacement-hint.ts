@@ -13,8 +13,8 @@
  *
  * No other client gets a redirect. Kafka only redirects to a replica that serves the fetch, whereas this replica rejects it or is
  * down. Java then returns to the leader. librdkafka leaves only a replica that is down, so a running one redirects it to the leader
- * (fetch-targets.ts). franz-go and kafka-python stay with the replica until their preference expires,
- * which takes franz-go 30 minutes, and an unknown client may do the same.
+ * if it sends its epoch (fetch-targets.ts). franz-go and kafka-python stay with the replica until their preference expires, which takes
+ * franz-go 30 minutes, and an unknown client may do the same.
  */
 import type { Partition } from '../../replication/partition.ts'
 import { findClientLibrary } from '../client-software.ts'

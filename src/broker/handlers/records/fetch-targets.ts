@@ -67,8 +67,10 @@ export function resolve(
     const isValid = error === null && divergingEpoch === null
     let closerReplica = NONE
     if (isSentBack && !found.isLeader) {
-      // The error makes a client with an old epoch or offset update its metadata.
-      if (!isValid || found.leaderId === null) return refusedTarget(each, topicName, 'NOT_LEADER_OR_FOLLOWER')
+      // Only the current epoch shows that the client knows the leader. Any other client must update its metadata, or it would stay
+      // at this leader after the next change.
+      if (!isValid || request.currentLeaderEpoch !== leaderEpoch || found.leaderId === null)
+        return refusedTarget(each, topicName, 'NOT_LEADER_OR_FOLLOWER')
       closerReplica = found.leaderId
     } else if (rack !== null && mayBeSent && isValid && found.isLeader)
       closerReplica = findCloserReplica(

@@ -70,7 +70,7 @@ it.each(['kgo', 'kafka-python', 'millrace'])('does not redirect %s', async (name
 
 it.each([
   ['librdkafka', {}, 'replica 1'],
-  ['librdkafka', { currentLeaderEpoch: -1 }, 'replica 1'],
+  ['librdkafka', { currentLeaderEpoch: -1 }, ERROR],
   ['librdkafka', { currentLeaderEpoch: 7 }, ERROR],
   ['librdkafka', { fetchOffset: 9 }, ERROR],
   ['apache-kafka-java', {}, ERROR],
