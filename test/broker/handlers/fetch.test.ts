@@ -343,6 +343,33 @@ describe('Fetch', () => {
     expect(nameOf((await call(full.sessionId, 6)).errorCode)).toBe('FETCH_SESSION_ID_NOT_FOUND')
   })
 
+  // After a rebootstrap, Java fetches by name until it has metadata, and then by ID in the same session.
+  it('KIP-516: in any two versions, a session delivers the next record or fails as a whole', async () => {
+    const versions = versionsOf('Fetch').filter((version) => version >= 7)
+    for (const first of versions) {
+      for (const second of versions) {
+        const topic = await makeTopic()
+        const { sessionId } = await host.call(
+          'Fetch',
+          first,
+          fetchRequest(named(topic, first), { sessionEpoch: 0 }),
+        )
+        await produce(topic, 'x')
+        const next = { ...fetchRequest({}, { sessionId, sessionEpoch: 1 }), topics: [] }
+        const body = await host.call('Fetch', second, next)
+        const values = body.responses.flatMap(({ partitions }) => valuesOf(partitions[0].records))
+        expect([nameOf(body.errorCode), values], `${first}, then ${second}`).toEqual(
+          first >= IDS_SINCE === second >= IDS_SINCE
+            ? ['NONE', [{ offset: 0, value: 'x' }]]
+            : ['FETCH_SESSION_TOPIC_ID_ERROR', []],
+        )
+        const full = fetchRequest(named(topic, second), { sessionId, sessionEpoch: 0 })
+        const { responses } = await host.call('Fetch', second, full)
+        expect(valuesOf(responses[0].partitions[0].records)).toEqual([{ offset: 0, value: 'x' }])
+      }
+    }
+  })
+
   it('lists aborted transactions only for read_committed', async () => {
     const { name } = await makeTopic()
     for (const [isolationLevel, expected] of [null, []].entries()) {

@@ -52,16 +52,21 @@ export interface OpenedFetch {
 
 /** The first Fetch version that has sessions. */
 const SESSIONS_SINCE_VERSION = 7
+/** The first version that identifies topics by ID (KIP-516). */
+export const TOPIC_IDS_SINCE_VERSION = 13
 const NOT_SENT = -1
 
 export class ConsumerSession implements FetchSession {
   readonly isPrivileged = false
   readonly #wanted = new Map<string, Wanted>()
   readonly changed = new ChangedPartitions(() => this.#wanted.values())
+  /** Whether the session identifies its topics by ID, and not by name. */
+  readonly usesTopicIds: boolean
   readonly #owner: Principal
 
-  constructor(owner: Principal) {
+  constructor(owner: Principal, usesTopicIds: boolean) {
     this.#owner = owner
+    this.usesTopicIds = usesTopicIds
   }
 
   belongsTo(principal: Principal): boolean {
@@ -124,6 +129,7 @@ export function openFetch(
   // A forwarded fetch has no client connection on which a session could continue. It is served without a session, as
   // if the session cache were full.
   if (apiVersion < SESSIONS_SINCE_VERSION || isForwarded) return withoutSession(request)
+  const usesTopicIds = apiVersion >= TOPIC_IDS_SINCE_VERSION
   const known = sessions.peek(sessionId)
   const isOwn = known instanceof ConsumerSession && known.belongsTo(principal)
   // A request with an overlong topic name gets no session, because the session would keep the name in memory.
@@ -131,13 +137,16 @@ export function openFetch(
   if (sessionEpoch === INITIAL_EPOCH || sessionEpoch === FINAL_EPOCH) {
     if (isOwn) sessions.remove(sessionId)
     if (sessionEpoch === FINAL_EPOCH || hasBadName) return withoutSession(request)
-    const session = new ConsumerSession(principal)
+    const session = new ConsumerSession(principal, usesTopicIds)
     session.update(request)
     const id = sessions.create(session)
     const isKept = id !== NO_SESSION && mayKeep(id, session)
     return { wanted: session.changed.list(), sessionId: isKept ? id : NO_SESSION, session }
   }
   if (!isOwn) return 'FETCH_SESSION_ID_NOT_FOUND'
+  // The response could not identify the session's topics, so the consumer would ignore them. Java changes between names and IDs
+  // after a rebootstrap, and relies on this error to begin a new session.
+  if (known.usesTopicIds !== usesTopicIds) return 'FETCH_SESSION_TOPIC_ID_ERROR'
   const found = sessions.next(sessionId, sessionEpoch)
   if (typeof found === 'string') return found
   if (

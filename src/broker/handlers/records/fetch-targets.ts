@@ -4,7 +4,7 @@ import type { ErrorName } from '../../../protocol/errors.ts'
 import type { Partition } from '../../../replication/partition.ts'
 import { findClientLibrary } from '../../client-software.ts'
 import type { BrokerServices, RequestContext } from '../../services.ts'
-import type { ConsumerSession, Wanted } from './consumer-session.ts'
+import { TOPIC_IDS_SINCE_VERSION, type ConsumerSession, type Wanted } from './consumer-session.ts'
 import { findCloserReplica } from './read-replica.ts'
 
 type Request = RequestOf<'Fetch'>
@@ -12,8 +12,6 @@ type PartitionRequest = Request['topics'][number]['partitions'][number]
 
 export const NONE = -1
 export const READ_COMMITTED = 1
-/** The first version that identifies topics by ID (KIP-516). */
-export const TOPIC_IDS_SINCE_VERSION = 13
 /** The first version in which a consumer sends its rack (KIP-392). */
 const RACKS_SINCE_VERSION = 11
 

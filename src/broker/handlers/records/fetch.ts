@@ -29,16 +29,13 @@ import type { RequestOf, ResponseInputOf } from '../../../protocol/apis.ts'
 import { errorCode, type ErrorName } from '../../../protocol/errors.ts'
 import { NO_SESSION } from '../../../replication/fetch-sessions.ts'
 import type { BrokerServices, RequestContext } from '../../services.ts'
-import { openFetch, type ConsumerSession, type OpenedFetch } from './consumer-session.ts'
 import {
-  isReadable,
-  NONE,
-  READ_COMMITTED,
-  resolve,
-  resolveChanged,
+  openFetch,
   TOPIC_IDS_SINCE_VERSION,
-  type Target,
-} from './fetch-targets.ts'
+  type ConsumerSession,
+  type OpenedFetch,
+} from './consumer-session.ts'
+import { isReadable, NONE, READ_COMMITTED, resolve, resolveChanged, type Target } from './fetch-targets.ts'
 import { LeaderHints, NO_HINT } from './leader-hints.ts'
 import { REMOTE_RETRY_MS, RemoteWaits } from './remote-waits.ts'
 import { findHintedReplica, takeReplacementHints } from '../../partitions/replacement-hint.ts'
@@ -66,8 +63,8 @@ const LEADERS_SINCE_VERSION = 12
 const ENDPOINTS_SINCE_VERSION = 16
 /**
  * The first Fetch version in which a leader without a controller session tells idle consumers to look for another leader. This
- * excludes kafkajs, which stops at version 11: it reacts by rejoining its group, and crashes if the rejoin fails for lack of a
- * quorum.
+ * excludes two clients that stop at version 11. kafkajs reacts by rejoining its group, and crashes if the rejoin fails for lack of a
+ * quorum. librdkafka 2.0 sends no leader epoch, so a follower could not redirect it back (fetch-targets.ts).
  */
 const REPLACEMENT_HINTS_SINCE_VERSION = 12
 

@@ -59,6 +59,7 @@ async function fetchSession(s, topic) {
   await produce(s, 'session: write', topic, batch(someRecords(1)))
   await next('new records', 2)
   await next('wrong epoch', 9)
+  await next('names and IDs mixed', 3, { version: s.version('Fetch') >= 13 ? 12 : 13 })
   await next('forget the partition', 3, {
     forgottenTopicsData: [{ ...topic, partitions: [0] }],
     topics: [{ ...topic, partitions: [{ partition: 1, partitionMaxBytes: 1000 }] }],

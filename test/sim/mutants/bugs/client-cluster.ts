@@ -131,6 +131,28 @@ export const CLIENT_CLUSTER_BUGS: readonly PlantedBug[] = [
     catcher: hints('does not redirect'),
   },
   {
+    id: 'no-redirect-to-the-leader',
+    file: 'src/broker/handlers/records/fetch-targets.ts',
+    find: 'closerReplica = found.leaderId',
+    replace: "return refusedTarget(each, topicName, 'NOT_LEADER_OR_FOLLOWER')",
+    what: 'a follower rejects the librdkafka consumer that a hint sent there, which then stays',
+    breaks: ['CL2'],
+    scenarios: [],
+    catcher: hints('a follower responds to librdkafka'),
+  },
+  {
+    id: 'session-by-name-and-id',
+    file: 'src/broker/handlers/records/consumer-session.ts',
+    find: 'known.usesTopicIds !== usesTopicIds',
+    replace: 'false',
+    what: 'a session that began with names continues with IDs, and the consumer ignores its partitions',
+    breaks: ['CL2'],
+    scenarios: [],
+    catcher: inFile('test/broker/handlers/fetch.test.ts')(
+      'a session delivers the next record or fails as a whole',
+    ),
+  },
+  {
     id: 'hint-instead-of-records',
     file: 'src/broker/handlers/records/fetch.ts',
     find: 'results.bytes === 0 && !results.hasError && request.maxWaitMs > 0 && !mayWait()',
