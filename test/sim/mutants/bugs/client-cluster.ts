@@ -138,7 +138,7 @@ export const CLIENT_CLUSTER_BUGS: readonly PlantedBug[] = [
     what: 'a follower rejects the librdkafka consumer that a hint sent there, which then stays',
     breaks: ['CL2'],
     scenarios: [],
-    catcher: hints('a follower responds to librdkafka'),
+    catcher: hints('a follower responds to'),
   },
   {
     id: 'session-by-name-and-id',
