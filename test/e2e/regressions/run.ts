@@ -10,6 +10,11 @@ import { FLOORS, Tally } from './verdict.ts'
 export const PHASE_MS = 1_300_000
 /** Collections are slow, so a sample is skipped unless memory with its garbage exceeds the floor, and the peak by this factor. */
 const SAMPLE_STEP = 1.25
+/**
+ * The factor between the times of two samples. Its product with `SAMPLE_STEP` is below 2, so the same steady growth cannot look twice
+ * as bad on one build because the other ended just before a sample.
+ */
+const TIME_STEP = 1.5
 
 /** Imports a module of the build under test, by its path in `src`. */
 export type Load = (module: string) => Promise<Record<string, unknown>>
@@ -100,7 +105,7 @@ export class Run extends Tally {
   async measureMemory(work: () => Promise<unknown>): Promise<void> {
     gc!()
     this.#startMemory = process.memoryUsage()
-    for (let ms = 4; ms < PHASE_MS; ms *= 4) void this.sleep(ms).then(() => this.sampleMemory())
+    for (let ms = 4; ms < PHASE_MS; ms *= TIME_STEP) void this.sleep(ms).then(() => this.sampleMemory())
     await work()
     this.sampleMemory()
     this.#startMemory = null
