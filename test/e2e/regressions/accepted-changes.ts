@@ -35,4 +35,11 @@ export const ACCEPTED_CHANGES: readonly AcceptedChange[] = [
     reason: 'one fetch filled the buffer from a few partitions, and the others waited',
     note: 'With less than a batch of each partition, it also sends more fetches',
   },
+  {
+    measure: 'requests',
+    covers: (program) =>
+      program.kind === 'read' && program.reader === 'queue' && (program.handlerMs ?? 0) >= 1000,
+    reason: 'a running job could not be cancelled',
+    note: 'A worker with slow jobs asks their broker about that once a second',
+  },
 ]
