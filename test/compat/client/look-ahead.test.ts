@@ -7,6 +7,7 @@ import { readValues } from '../../support/collect.ts'
 import { kafkaMissing, startKafka } from '../kafka/kafka.ts'
 
 const KEY_COUNT = 40
+const SLOW_KEY_COUNT = 12
 const WAIT_MS = 60_000
 const CASES = ['orderByKey', 'runBatches'].flatMap((mode) => [
   [mode, 'consumer'],
@@ -21,20 +22,25 @@ describe.skipIf(kafkaMissing !== null)('on Apache Kafka', () => {
   afterAll(() => kafka.stop())
 
   it.each(CASES)(
-    '%s handles each key once and in order through a rebalance: %s protocol',
+    '%s handles each key in order, and repeats only what follows an unfinished record: %s protocol',
     async (mode, protocol) => {
       await using client = new Client({ bootstrap: kafka.bootstrap, logger: silentLogger })
       const [topic, deadLetterTopic] = [`${mode}-${protocol}`, `${mode}-${protocol}-dead`]
       await client.admin().createTopics([topic, deadLetterTopic].map((name) => ({ name, partitions: 4 })))
       const [sent, handled] = [[], []]
       const [hasFailed, busy] = [new Set(), new Set()]
+      /** How often each partition has been assigned. An eager rebalance also ends the turn of a member that keeps it. */
+      const turns = [0, 0, 0, 0]
       const handle = async (name, records) => {
-        await sleep(records[0].key === 'key-0' ? 30 : 10)
+        // Some keys of each partition fall behind, so the rebalance meets gaps.
+        const isSlow = mode === 'orderByKey' && Number(records[0].value) % KEY_COUNT < SLOW_KEY_COUNT
+        await sleep(isSlow && busy.size < 2 ? 200 : 10)
         if (records.some(({ value }) => value === 'poison')) throw new Error('never')
         const flaky = records.find(({ value }) => Number(value) % 211 === 0 && !hasFailed.has(value))
         if (flaky !== undefined && hasFailed.add(flaky.value)) throw new Error('once')
         busy.add(name)
-        for (const { value } of records) handled.push(Number(value))
+        for (const { partition, offset, value } of records)
+          handled.push({ turn: turns[partition], partition, offset, number: Number(value) })
       }
       const join = (name) => {
         const consumer = client.consumer({
@@ -44,6 +50,7 @@ describe.skipIf(kafkaMissing !== null)('on Apache Kafka', () => {
           protocol,
           key: text,
           value: text,
+          onAssigned: (partitions) => partitions.forEach(({ partition }) => turns[partition]++),
         })
         const options = { deliveryLimit: 3, retryBackoffMs: 20, deadLetterTopic }
         return mode === 'runBatches'
@@ -65,15 +72,12 @@ describe.skipIf(kafkaMissing !== null)('on Apache Kafka', () => {
           await producer.sendAll(
             numbers.map((n) => ({ topic, key: `key-${n % KEY_COUNT}`, value: String(n) })),
           )
-          if (busy.size === 1 && runs.length === 1) runs.push(join('second'))
+          if (runs.length === 1 && (await readValues(kafka.bootstrap[0], deadLetterTopic)).length > 0)
+            runs.push(join('second'))
           return busy.size === 2
         },
         WAIT_MS,
       )
-      await until('all records are handled', () => new Set(handled).size === sent.length, WAIT_MS)
-
-      const byKey = (numbers) => numbers.toSorted((a, b) => (a % KEY_COUNT) - (b % KEY_COUNT))
-      expect(byKey(handled)).toEqual(byKey(sent))
       const committedCount = async () => {
         const [{ offsets }] = await client.admin().listGroupOffsets([topic])
         return offsets.reduce((sum, { offset }) => sum + offset, 0)
@@ -83,6 +87,21 @@ describe.skipIf(kafkaMissing !== null)('on Apache Kafka', () => {
         async () => (await committedCount()) === sent.length + 1,
         WAIT_MS,
       )
+
+      const byKey = (numbers) => numbers.toSorted((a, b) => (a % KEY_COUNT) - (b % KEY_COUNT))
+      expect(byKey([...new Set(handled.map(({ number }) => number))])).toEqual(byKey(sent))
+      // Kafka stores no list of finished records, so the next owner begins at the oldest unfinished one.
+      for (const ofPartition of Map.groupBy(handled, ({ partition }) => partition).values()) {
+        const finished = new Set()
+        const all = ofPartition.map(({ offset }) => offset).sort((a, b) => a - b)
+        for (const calls of Map.groupBy(ofPartition, ({ turn }) => turn).values()) {
+          const oldest = all.find((offset) => !finished.has(offset)) ?? Infinity
+          expect(calls.filter(({ offset }) => offset < oldest)).toEqual([])
+          const numbers = calls.map(({ number }) => number)
+          expect(byKey(numbers)).toEqual(byKey([...new Set(numbers)].sort((a, b) => a - b)))
+          for (const { offset } of calls) finished.add(offset)
+        }
+      }
       expect(await readValues(kafka.bootstrap[0], deadLetterTopic)).toEqual(['poison'])
       await client.close()
       await Promise.all(runs)
