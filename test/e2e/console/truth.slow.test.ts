@@ -6,7 +6,7 @@ import { Client, RejectError, silentLogger } from '../../../src/index.ts'
 import { createTestSecurity } from '../../../src/node/test-security.ts'
 import { BrokerProcess } from '../../support/broker-process.ts'
 import { LineProcess } from '../../support/child-process.ts'
-import { ClusterProcesses } from '../../support/cluster-processes.ts'
+import { ClusterProcesses, until } from '../../support/cluster-processes.ts'
 import { inSync } from '../../support/every-broker.ts'
 import { confluentKafka, skipUnless } from '../../support/programs.ts'
 import { temporaryDirectory } from '../../support/temp-directory.ts'
@@ -57,6 +57,13 @@ skipUnless(program)('what the console says', () => {
     const transaction = await client.producer({ transactionalId: topic }).beginTransaction()
     for (const value of values) await transaction.send({ topic, partition: 0, value })
     await transaction.abort()
+    // An abort may return before its marker is written, and the next record would then take the marker's offset.
+    const endOf = async (isolation) =>
+      (await admin.listOffsets([{ topic, partition: 0, at: 'latest' }], { isolation }))[0].offset
+    await until(
+      'the marker is written',
+      async () => (await endOf('read_uncommitted')) <= (await endOf('read_committed')),
+    )
   }
 
   /** Each reads the topic in the group of the same name, until `poison` or `end`, and returns that value. */
