@@ -66,6 +66,7 @@ describe.each(RELEASE_LEVELS)('the data directory of level %i', (level) => {
     }
     await expectKeys(first.client, contents.keys, ['key', 'value', 'revision', 'ttlMs'])
     if (level >= 2) await endOpenTransaction(first.client)
+    if (level >= 10) await expectNoRepeats(first.client, contents)
     await writeMore(first.client, contents)
     await first.client.admin().updateFeatures({ 'millrace.version': LATEST_VERSION_LEVEL })
     await first.end('kill')
@@ -170,7 +171,7 @@ describe.each(levelsFrom(4))("the mirror's copy of level %i", (level) => {
   })
 })
 
-describe.each([1, 2])("a user's topic of level %i with the name of a later internal topic", (level) => {
+describe.each([1, 2, 10])("a user's topic of level %i with the name of a later internal topic", (level) => {
   const STORES = {
     __millrace_keys: (client) => client.keys().put('key', 'value'),
     __millrace_schemas: (client) => client.schemas().register('subject', { schema: '"int"' }),
@@ -340,6 +341,28 @@ async function expectDeliveries(client, { name, fates }) {
     delivered.sort(([a], [b]) => a - b),
     name,
   ).toEqual(unfinished)
+}
+
+/** A group skips the records that its commit lists as finished, and a new queue skips the jobs of the deleted one. */
+async function expectNoRepeats(client, { topics }) {
+  const readers = [
+    ['by-key', () => client.consumer({ group: 'by-key', topics: ['by-key'] }), { orderByKey: true }, [0, 3]],
+    ['ended', () => client.queue({ group: 'ended', topics: ['ended'] }), {}, [2]],
+  ]
+  await client.admin().configureQueue('ended', { from: 'beginning' })
+  for (const [name, start, options, expected] of readers) {
+    await append(
+      client.producer(),
+      topics.find((topic) => topic.name === name),
+    )
+    const reader = start()
+    const offsets = []
+    const running = reader.run(({ offset }) => void offsets.push(offset), options)
+    await expect.poll(() => offsets, PATIENCE).toContain(expected.at(-1))
+    await reader.close()
+    await running
+    expect(offsets, name).toEqual(expected)
+  }
 }
 
 async function expectSecurity(client, { users, acls, quotas }) {

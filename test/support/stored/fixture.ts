@@ -71,6 +71,7 @@ export function unpack(name: string) {
  * Starts the nodes of the cluster `main` or `copy`, on new ports.
  *
  * @param options - `main` is the command to run, by default that of this checkout. `aheadMs` advances the nodes' clocks.
+ *   `nodeFlags` go to Node.
  */
 export async function startNodes(root: string, name: string, contents, options = {}) {
   const { level, nodeCount, clusterId, hasBucket } = contents
@@ -94,7 +95,7 @@ export async function startNodes(root: string, name: string, contents, options =
           ...memberSettings(index + 1, clusterId, addresses),
         }),
       }
-      const nodeFlags = clockFlags(options.aheadMs)
+      const nodeFlags = [...clockFlags(options.aheadMs), ...(options.nodeFlags ?? [])]
       return BrokerProcess.start({
         main: options.main,
         directory,

@@ -22,6 +22,7 @@ export async function storeAll(library, client, level) {
   await client.admin().alterConfigs([{ type: 'broker', name: '', set: clusterConfigs }])
   const offsets = await storeOffsets(client, topics)
   if (level >= 2) topics.push(await storeTransactions(client, level, offsets))
+  if (level >= 10) topics.push(await storeFinishedRecords(library, client), await storeDeletedQueue(client))
   return {
     ...{ topics, clusterConfigs, offsets },
     queues: level >= 2 ? await storeQueues(library, client, level) : [],
@@ -127,6 +128,41 @@ async function storeOffsets(client, topics) {
   return { billing: set, readers: [{ topic: 'archive', partition: 0, offset: length }] }
 }
 
+/** The group `by-key` commits offset 0, whose record fails, with a list of the two that have finished. */
+async function storeFinishedRecords(library, client) {
+  const topic = await createTopic(client, 'by-key')
+  const records = ['failing', 'done', 'done'].map((key) => ({ key, value: key }))
+  await send(client.producer(), topic, records)
+  const member = client.consumer({ group: 'by-key', topics: ['by-key'], key: library.text })
+  let doneCount = 0
+  const handle = ({ key }) => {
+    if (key === 'failing') throw new Error('server is down')
+    doneCount++
+  }
+  const retries = { deliveryLimit: 3, retryBackoffMs: DAY_MS, retryBackoffMaxMs: DAY_MS }
+  const running = member.run(handle, {
+    orderByKey: true,
+    concurrency: 3,
+    ...retries,
+    onError: () => undefined,
+  })
+  await until('the other key has finished', () => doneCount === 2)
+  await member.close()
+  await running
+  return topic
+}
+
+/** The queue `ended` is deleted with two jobs. Its topic was created by hand, so it stays. */
+async function storeDeletedQueue(client) {
+  const topic = await createTopic(client, 'ended')
+  await client.admin().createQueue('ended')
+  await send(client.producer(), topic, [{ value: 'deleted' }, { value: 'deleted' }])
+  await client.jobs('ended').destroy()
+  // The queue has set these.
+  topic.configs = { 'deduplication.window.ms': '900000', 'retention.share.groups': '' }
+  return topic
+}
+
 async function storeTransactions(client, level, offsets) {
   const ledger = await createTopic(client, 'ledger', 2, tiering(level))
   const producer = client.producer({ transactionalId: 'ended' })
@@ -174,6 +210,10 @@ async function storeQueues(library, client, level) {
         times(3000, (index) => (index % 2 ? 'finished' : 'retrying')),
         [],
       ),
+    )
+  if (level >= 10)
+    queues.push(
+      await store('limited', ['finished', 'retrying'], ['waiting'], { keyConcurrency: 2, deliveryLimit: 50 }),
     )
   return queues
 }

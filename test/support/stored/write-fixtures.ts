@@ -1,4 +1,4 @@
-/** Has a release write its fixture: `bash scripts/write-fixtures.sh LEVEL...`. It needs a full clone, GNU tar and grep. */
+/** Has a release write its fixture: `bash scripts/write-fixtures.sh LEVEL...`. It needs Linux, a full clone, GNU tar and grep. */
 import { execFile, spawnSync } from 'node:child_process'
 import { readdirSync, readFileSync, statSync, truncateSync, writeFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'
@@ -11,26 +11,30 @@ import { until } from '../cluster-processes.ts'
 import { buildPreviousRelease, RELEASES } from '../previous-release.ts'
 import { REPOSITORY } from '../repository.ts'
 import { removeTemporaryDirectories, temporaryDirectory } from '../temp-directory.ts'
-import { clockFlags, FIXTURES, setClock, startNodes, WRITTEN_MS } from './fixture.ts'
+import { clockFlags, FIXTURES, setClock, startNodes, unpack, WRITTEN_MS } from './fixture.ts'
 import { createTopic, openTransaction, send, storeAll } from './workload.ts'
 
 /** Users could give their topics these names until level 3. */
 const TAKEN_NAMES = { 1: ['__millrace_keys', '__millrace_schemas'], 2: ['__millrace_keys'] }
-/** A mirror stores the name of its host. */
-const HOST_FLAGS = [
+/** From this level, such a topic has a mark. A release gives it that when it migrates the fixture of level 1. */
+const MARKED_NAMES_LEVEL = 10
+/** A mirror stores the name of its host, and from level 10 so does a bucket. */
+const hostFlags = (name) => [
   '--import',
-  'data:text/javascript,import os from"os";import m from"module";os.hostname=()=>"mirror.example";m.syncBuiltinESMExports()',
+  `data:text/javascript,import os from"os";import m from"module";os.hostname=()=>"${name}";m.syncBuiltinESMExports()`,
 ]
 const FIRST_SEGMENT = `${'0'.repeat(20)}.log`
 const run = promisify(execFile)
 
-async function startRelease(level, shape) {
+async function startRelease(level, shape, root = temporaryDirectory('fixture')) {
   setClock(WRITTEN_MS)
   const main = await buildPreviousRelease(level)
   const library = await import(pathToFileURL(join(dirname(main), '../lib/index.js')).href)
-  const root = temporaryDirectory('fixture')
   const contents = { level, commit: RELEASES[level], clusterId: newClusterId(), ...shape }
-  const nodes = await startNodes(root, 'main', contents, { main })
+  // A bucket also stores its controller's directory, which must not be a path of this machine.
+  process.chdir(root)
+  const nodeFlags = hostFlags('broker.example')
+  const nodes = await startNodes('/proc/self/cwd', 'main', contents, { main, nodeFlags })
   // The client is never closed, because that would end its open transaction.
   const client = new library.Client({ bootstrap: nodes[0].bootstrap, logger: library.silentLogger })
   await until(
@@ -60,7 +64,7 @@ async function writeLevel(level) {
     const flags = ['dr', '--source', nodes[0].bootstrap, '-b', copy.bootstrap]
     const mirror = new LineProcess(process.execPath, [
       ...clockFlags(),
-      ...HOST_FLAGS,
+      ...hostFlags('mirror.example'),
       main,
       'mirror',
       'run',
@@ -142,6 +146,17 @@ async function writeTakenNames(level) {
   await pack(`taken-names-${level}`, root, contents)
 }
 
+async function writeMarkedNames(level) {
+  const old = unpack('taken-names-1')
+  const shape = { ...old.contents, level, commit: RELEASES[level] }
+  const { root, contents, nodes } = await startRelease(level, shape, old.root)
+  await until('the cluster has migrated', () =>
+    nodes[0].log.some((line) => line.includes('controller.cluster_migrated')),
+  )
+  await nodes[0].stop()
+  await pack(`taken-names-${level}`, root, contents)
+}
+
 async function pack(name, root, contents) {
   writeFileSync(join(root, 'contents.json'), JSON.stringify(contents))
   const paths = [`${tmpdir()}/`, REPOSITORY].flatMap((path) => ['-e', path])
@@ -163,6 +178,7 @@ try {
   for (const level of levels.map(Number)) {
     await writeLevel(level)
     if (level in TAKEN_NAMES) await writeTakenNames(level)
+    if (level === MARKED_NAMES_LEVEL) await writeMarkedNames(level)
   }
 } finally {
   await removeTemporaryDirectories()
