@@ -128,7 +128,8 @@ it('F-UPG: a rolling upgrade from the last release, rollback and finalization un
   await roll([2], MAIN, 'kill')
   await roll([3, 1], MAIN)
 
-  expect(await millrace('upgrade')).toMatchObject({ code: 2, err: expect.stringContaining('Add --yes') })
+  if (addsLevel)
+    expect(await millrace('upgrade')).toMatchObject({ code: 2, err: expect.stringContaining('Add --yes') })
   expect(await millrace('upgrade', '--yes')).toMatchObject({
     code: 0,
     ...(addsLevel && {

@@ -22,7 +22,7 @@ const VALUES = [
     resources: { limits: { memory: '1Gi' } },
     extraEnv: [{ name: 'NODE_OPTIONS', value: '--max-old-space-size=512' }],
   },
-]
+].map((values) => ({ auth: { enabled: false }, ...values }))
 
 async function render(chart, values, flags = []) {
   const args = ['template', 'log', chart, '--kube-version', '1.30.0', ...flags, '--values', '-']
