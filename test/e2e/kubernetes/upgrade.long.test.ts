@@ -82,7 +82,12 @@ describeOn('kubernetes', 'The API server', () => {
     [RELEASES[2], 'its values', LARGE],
     [RELEASES[2], '--reuse-values', LARGE],
     [RELEASES[3], 'its values', { processes: 2, resources: { limits: { memory: '8Gi' } } }],
-    ...RELEASE_LEVELS.slice(2).map((level) => [RELEASES[level], '--reuse-values', { heapMiB: 2048 }]),
+    // From level 10, the chart needs `auth.enabled`.
+    ...RELEASE_LEVELS.slice(2).map((level) => [
+      RELEASES[level],
+      '--reuse-values',
+      { heapMiB: 2048, ...(level >= 10 && OPEN) },
+    ]),
   ])('admits the pods of chart %s after an upgrade with %s', async (commit, how, given) => {
     const release = await Release.prepare(`earlier-${serial++}`)
     onTestFinished(() => release.remove())
