@@ -50,21 +50,28 @@ async function countRequests() {
  * Runs `use` with a new client, and checks it while the client and the result of `use` are still in use.
  *
  * @param requestsMax - By API. Each of these APIs must have been used. The limits leave room for a slow machine's retries.
+ *   A function gets the elapsed seconds.
  */
 async function check({ requestsMax, bytesMax }, use) {
   await using client = connect()
   const before = await countRequests()
   const startBytes = heldBytes()
+  const startMs = performance.now()
   const kept = await use(client)
   await nextTurn()
   expect(heldBytes() - startBytes, 'retained bytes').toBeLessThan(bytesMax)
   const after = await countRequests()
-  for (const [api, countMax] of Object.entries(requestsMax)) {
+  const seconds = (performance.now() - startMs) / 1000
+  for (const [api, limit] of Object.entries(requestsMax)) {
+    const countMax = typeof limit === 'function' ? limit(seconds) : limit
     expect(after[api] - (before[api] ?? 0), api).toBeGreaterThan(0)
     expect(after[api] - (before[api] ?? 0), api).toBeLessThanOrEqual(countMax)
   }
   return kept
 }
+
+/** A member commits once a second, however many records it handles. */
+const commitsMax = (seconds) => 10 + seconds
 
 /** Starts `run`, and resolves when its handler has been called `count` times. The run continues. */
 function handle(count, run) {
@@ -103,7 +110,7 @@ describe('a million records', () => {
   )
 
   it('run() of a member', () =>
-    check({ ...limits, requestsMax: { ...limits.requestsMax, OffsetCommit: 50 } }, async (client) => {
+    check({ ...limits, requestsMax: { ...limits.requestsMax, OffsetCommit: commitsMax } }, async (client) => {
       const member = client.consumer({ ...reading, group: 'auto' })
       await handle(RECORD_COUNT, (count) => member.run(async () => count()))
       await member.commit()
@@ -168,7 +175,13 @@ describe.each([
     await client.admin().deleteTopics([topic])
   })
 
-  const requestsMax = { Fetch: 1_000, Metadata: 200, ListOffsets: 10, OffsetFetch: 10, OffsetCommit: 50 }
+  const requestsMax = {
+    Fetch: 1_000,
+    Metadata: 200,
+    ListOffsets: 10,
+    OffsetFetch: 10,
+    OffsetCommit: commitsMax,
+  }
 
   it.each(LOOK_AHEADS)('%s', (name, run) =>
     check({ requestsMax, bytesMax: 10 * MB }, async (client) => {
