@@ -33,6 +33,7 @@ export const RELEASES = {
   7: 'a749782e',
   8: '2a48cd74',
   9: 'f000ed17',
+  10: '77cb56f9',
 }
 export type ReleaseLevel = keyof typeof RELEASES
 export const RELEASE_LEVELS = Object.keys(RELEASES).map(Number) as ReleaseLevel[]
