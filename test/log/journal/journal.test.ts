@@ -185,14 +185,17 @@ describe('Group commit', () => {
 
   it('D1 ST-8: acknowledges nothing that found no space in the journal before the segment is synced', async () => {
     const fixture = await started()
-    await fixture.run(fixture.round())
     const { disk } = fixture.node
+    // The journal's first commit fails. A later one would overwrite padding, and need no space.
+    let refusedCount = 0
     disk.onOperation = (_number, kind, path) => {
-      if (kind === 'append') disk.freeBytes = isJournal(path) ? 30 : 2 ** 40
+      if (kind !== 'append') return
+      disk.freeBytes = isJournal(path) ? 0 : 2 ** 40
+      if (isJournal(path)) refusedCount++
     }
-    fixture.append(0)
-    await fixture.run(fixture.settle())
-    expect(fixture.models[0].acknowledgedEnd).toBe(6)
+    await fixture.run(fixture.round())
+    expect(refusedCount).toBeGreaterThan(0)
+    expect(fixture.models.map(({ acknowledgedEnd }) => acknowledgedEnd)).toEqual([4, 4, 4])
     disk.onOperation = () => undefined
     disk.freeBytes = 2 ** 40
     await fixture.checkAfterPowerCut()
