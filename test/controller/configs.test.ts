@@ -7,6 +7,7 @@ const SET = 0
 const DELETE = 1
 const APPEND = 2
 const SUBTRACT = 3
+const SET_IF_ABSENT = 100
 
 type Change = [name: string, operation: number, value: string | null]
 
@@ -46,6 +47,19 @@ describe('IncrementalAlterConfigs', () => {
       ]),
     ).toEqual(['NONE', null])
     expect(configsOfTopic(test)).toEqual({ 'segment.bytes': '2048', durability: 'os' })
+  })
+
+  it('J6: sets a default only for a key that is absent', async () => {
+    const test = await startWithTopic()
+    await alter(test, TOPIC_RESOURCE, 't', [
+      ['retention.ms', SET_IF_ABSENT, '5'],
+      ['durability', SET_IF_ABSENT, 'os'],
+    ])
+    expect(configsOfTopic(test), 'J6').toEqual({
+      'retention.ms': '1',
+      'segment.bytes': '2048',
+      durability: 'os',
+    })
   })
 
   it('appends to and subtracts from the list that is in force', async () => {

@@ -113,6 +113,29 @@ it('stays at a record while its dead letter cannot be stored, and passes it afte
   expect([attemptsAtMs.length, (await scene.read('dead')).length]).toEqual([1, 1])
 })
 
+it('stays at a record while its dead letter is not acknowledged', async () => {
+  await using scene = await startScene({}, { brokers: 3 })
+  const { world, admin } = scene
+  await world.run(
+    admin.createTopics([
+      { name: 't', assignments: [[1]], configs: { 'min.insync.replicas': 1 } },
+      { name: 'dead', assignments: [[2]], configs: { 'min.insync.replicas': 1 } },
+    ]),
+  )
+  await scene.send(['first'])
+  const { handler, handled, attemptsAtMs } = failing(world)
+  void scene.member().run(handler, { deliveryLimit: 1, deadLetterTopic: 'dead' })
+  await world.run(() => handled.length > 0)
+  world.broker(2).pause()
+  await scene.send(['bad', 'next'])
+  await world.run(() => attemptsAtMs.length > 0)
+  await world.run(scene.sleep(20_000))
+  expect(handled, 'G4').toEqual(['first'])
+  world.broker(2).resume()
+  await world.run(() => handled.includes('next'))
+  expect([attemptsAtMs.length, (await scene.read('dead')).length]).toEqual([1, 1])
+})
+
 it.each([
   ['no dead-letter topic', {}],
   ['its own topic for dead letters', { deadLetterTopic: 't' }],

@@ -90,7 +90,7 @@ export const GROUP_RUN_BUGS: readonly PlantedBug[] = [
     catcher: {
       test: {
         file: 'test/client/group/run-retries.test.ts',
-        name: 'stays at a record while its dead letter cannot be stored',
+        name: 'stays at a record while its dead letter is not acknowledged',
       },
     },
   },

@@ -106,7 +106,7 @@ export const QUEUE_CONTROL_BUGS: readonly PlantedBug[] = [
     what: 'a default of createQueue replaces a setting',
     breaks: ['J6'],
     scenarios: [],
-    catcher: scenario('services/queues/queue-upkeep', 'J6: lets no default'),
+    catcher: { test: { file: 'test/controller/configs.test.ts', name: 'J6: sets a default only' } },
   },
   {
     id: 'packed-marks-not-loaded',

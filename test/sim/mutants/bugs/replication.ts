@@ -195,7 +195,7 @@ export const REPLICATION_BUGS: readonly PlantedBug[] = [
     breaks: ['R8', 'R9'],
     scenarios: [],
     catcher: {
-      test: null,
+      test: { file: 'test/replication/partition.test.ts', name: 'R7 R8: commits and shows nothing' },
     },
   },
   {

@@ -116,7 +116,7 @@ export const TIERED_BUGS: readonly PlantedBug[] = [
     id: 'writes-without-ownership',
     file: 'src/services/tiered/bucket.ts',
     find: "return isRecent && this.standing === 'owner'",
-    replace: 'return isRecent && this.#image().bucketClaim !== null',
+    replace: 'return isRecent && this.#metadata.image().bucketClaim !== null',
     what: 'a broker writes to its bucket once the cluster has claimed any',
     breaks: ['O6'],
     scenarios: [],
@@ -140,7 +140,7 @@ export const TIERED_BUGS: readonly PlantedBug[] = [
     what: 'a cluster takes the heartbeat of its copy for its own',
     breaks: ['O8'],
     scenarios: [],
-    catcher: ownership('O8: that starts'),
+    catcher: { test: { file: 'test/services/tiered/store/ownership.test.ts', name: 'O8: a heartbeat' } },
   },
   {
     id: 'copy-shares-the-running-run',

@@ -36,6 +36,8 @@ describe('After a takeover', () => {
       ))
         ids.push(producerId)
     expect(new Set(ids).size).toBe(5)
+    // IDs also differ by chance, so count their ranges: one from before the mirror, and one for each cluster.
+    expect(new Set(ids.map((id) => Math.floor(id / 2 ** 42))).size, 'MR8').toBe(3)
   })
 
   it('return and verify name a partition that only the old primary has', async () => {

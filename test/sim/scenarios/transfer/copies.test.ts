@@ -304,6 +304,7 @@ describe('a restore', () => {
     expect(copy.decoded, 'CP1').toEqual(original.decoded)
     expect(copy['topic table'].configs).toContain('cleanup.policy=compact')
     expect(copy['topic jobs'].records, 'CP1').toEqual(original['topic jobs'].records)
+    expect(copy['topic jobs'].configs, 'CP1').toContain('retention.ms=-1')
     expect(notes.join()).toContain('jobs --config retention.ms=3600000')
   })
 

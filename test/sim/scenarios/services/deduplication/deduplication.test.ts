@@ -67,12 +67,14 @@ describe('a send with an id', () => {
 
   it('sees the IDs that were written while the window was off', async () => {
     const { world, producer, send, configure } = await start({ brokers: 1 })
+    // The window returns to this length, so only the missed append shows that the table is outdated.
+    await configure({ 'deduplication.window.ms': 300_000 })
     await world.run(send('a'))
     await configure({ 'deduplication.window.ms': 0 })
     await expect(world.run(send('b'))).rejects.toThrow('Set deduplication.window.ms')
     await world.run(producer.send({ topic: 'jobs', value: '', headers: { [DEDUPLICATION_ID_HEADER]: 'b' } }))
     await configure({ 'deduplication.window.ms': 300_000 })
-    expect(await world.run(send('b'))).toMatchObject({ offset: 1, duplicate: true })
+    expect(await world.run(send('b')), 'J1').toMatchObject({ offset: 1, duplicate: true })
   })
 
   it('is not a duplicate as a dead letter, in a redrive, or when a handler forwards it', async () => {
